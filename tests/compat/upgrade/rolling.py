@@ -6,6 +6,7 @@ acknowledged record must arrive, and no aborted one.
 
 import itertools
 import json
+import signal
 import subprocess
 import sys
 import tempfile
@@ -171,6 +172,15 @@ def roll(core, load, program, name):
         print(f"{name}: broker {place + 1} is done", flush=True)
 
 
+def freeze(core):
+    """The new level needs no restart to handle a frozen broker, and it leaves the repair to the operator's choice."""
+    core[1].process.send_signal(signal.SIGSTOP)
+    eventually("the check names the cause", lambda: "broker 2 is frozen" in core[0].run("cluster status --check").stdout)
+    assert core[0].run("cluster repair").stdout.startswith("the repair is off")
+    core[1].process.send_signal(signal.SIGCONT)
+    eventually("all replicas are in sync", lambda: is_in_sync(core[0]))
+
+
 def rehearse(core, edge):
     voters = ",".join(f"{place}@{broker.raft}" for place, broker in enumerate(core, 1))
     for place, broker in enumerate(core, 1):
@@ -190,6 +200,7 @@ def rehearse(core, edge):
     raised = core[0].run("cluster upgrade")
     assert raised.returncode == 0, raised
     load.await_progress()
+    freeze(core)
     eventually("the directory has the level", lambda: (core[2].data / "meta.properties").read_text() != before)
     core[2].stop()
     core[2].start(OLD)
