@@ -19,7 +19,7 @@ use super::{
     registration::is_followed,
 };
 use crate::{
-    liveness::Route,
+    liveness::{Impairment, Route},
     raft::{node_id::NodeId, replica::Replica, storage::directory::ReplicaKey},
 };
 
@@ -62,9 +62,12 @@ impl RaftGroups {
     /// so each Raft group processes requests in the order of the calls.
     #[allow(clippy::needless_pass_by_value, reason = "the signature is public")]
     pub fn serve(&self, from: NodeId, body: Bytes) -> ResponseFuture {
-        let sender = self.sessions().config.liveness.peer(from.broker());
-        // A leader that can call but not be called would keep its followers from electing another.
-        if sender.route == Route::Silent && sender.standing.is_some() {
+        let liveness = &self.sessions().config.liveness;
+        let sender = liveness.peer(from.broker());
+        // A leader that can call but not be called would keep its followers from electing another. A broker without a majority
+        // elects nobody, and may find the others' addresses only in the entries that it lacks.
+        let is_cut_off = || liveness.own().impairment == Some(Impairment::CutOff);
+        if sender.route == Route::Silent && sender.standing.is_some() && !is_cut_off() {
             return std::future::ready(Err(stopped("this broker cannot reach the sender"))).boxed();
         }
         self.sessions().note_heard(from.broker());
