@@ -65,7 +65,7 @@ pub(crate) struct State {
     pub(crate) batch_bytes_max: usize,
     /// By producer id.
     producers: HashMap<i64, ProducerState>,
-    next_producer_id: i64,
+    pub(crate) next_producer_id: i64,
     /// Newest version of ApiVersions that is known.
     pub(crate) api_versions_max: i16,
     /// This many fetches return no records and a throttle time of one second.
@@ -86,6 +86,8 @@ pub(crate) struct State {
     pub(crate) adding: VecDeque<i16>,
     /// The next error codes for EndTxn.
     pub(crate) ending: VecDeque<i16>,
+    /// Whether the connection of the next EndTxn ends without a response.
+    pub(crate) loses_end: bool,
     /// Nil for a cluster without topic ids.
     pub(crate) topic_id: uuid::Uuid,
 }
@@ -200,6 +202,7 @@ impl State {
             ApiKey::AddPartitionsToTxn => {
                 encoded::<AddPartitionsToTxnRequest>(correlation_id, version, &self.add_partitions())
             }
+            ApiKey::EndTxn if std::mem::take(&mut self.loses_end) => Reaction::Cut,
             ApiKey::EndTxn => {
                 let response = EndTxnResponse::default().with_error_code(self.ending.pop_front().unwrap_or_default());
                 encoded::<EndTxnRequest>(correlation_id, version, &response)

@@ -136,6 +136,12 @@ impl BatchProducer {
     /// # Errors
     /// The retries ran out or the producer was fenced, so any of the batches may have been written.
     pub async fn write(&mut self, partitions: Vec<PartitionBatches>) -> Result<Vec<BatchOutcome>, ClientError> {
+        if let Some(transactional) =
+            self.transactional.as_ref().filter(|own| self.added.is_empty() && own.has_stray_end())
+        {
+            self.identity = transactional.identify(Some(self.identity)).await?;
+            self.sequences.clear();
+        }
         let mut writes: Vec<PartitionWrite> = partitions.into_iter().map(|batches| self.stamp(batches)).collect();
         self.add_partitions(&mut writes).await?;
         let (mut backoff, mut written) = (self.cluster.backoff(), 0);

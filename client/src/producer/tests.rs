@@ -410,3 +410,28 @@ async fn an_aborted_transaction_does_not_affect_the_next() {
     producer.commit().await.unwrap();
     expect(&cluster, 1);
 }
+
+/// The network may still deliver the first EndTxn, when the next transaction is half written.
+#[tokio::test]
+async fn a_transaction_has_a_new_identity_if_an_earlier_commit_got_no_response() {
+    let cluster = FakeCluster::new();
+    let records = producer(&cluster, transactional()).await;
+    let client = Client::connect(cluster.config()).await.unwrap();
+    let mut batches = BatchProducer::open(&client, &transactional()).await.unwrap();
+    for (loses_end, identities) in [(false, 2), (true, 2), (false, 4), (false, 4)] {
+        records.begin().await.unwrap();
+        records.send(record("0")).await.unwrap();
+        cluster.state().loses_end = loses_end;
+        records.commit().await.unwrap();
+
+        let bytes = cluster.state().log[0].clone();
+        let batch = crate::Batch { header: tidemark_record::batch::verify(&bytes).unwrap(), bytes };
+        batches
+            .write(vec![PartitionBatches { topic: TOPIC.to_owned(), partition: 0, batches: vec![batch] }])
+            .await
+            .unwrap();
+        cluster.state().loses_end = loses_end;
+        batches.commit().await.unwrap();
+        assert_eq!(cluster.state().next_producer_id, identities);
+    }
+}

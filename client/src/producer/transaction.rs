@@ -1,11 +1,18 @@
 //! Transactions make records in several partitions and the offsets of a group visible atomically. Each partition is
 //! added with AddPartitionsToTxn before its first write; the newer protocol of KIP-890 is not used.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use kafka_protocol::{
     messages::{
-        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
+        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
         InitProducerIdRequest, InitProducerIdResponse, ProducerId, TransactionalId, TxnOffsetCommitRequest,
         TxnOffsetCommitResponse,
         add_partitions_to_txn_request::AddPartitionsToTxnTopic,
@@ -48,6 +55,8 @@ pub(super) struct Transactional {
     id: String,
     timeout_ms: i32,
     coordinator: Coordinator,
+    /// The EndTxn requests of this epoch that were sent and got no response.
+    unanswered_ends: AtomicU32,
 }
 
 impl Transactional {
@@ -56,7 +65,7 @@ impl Transactional {
         let id = config.transactional_id.clone()?;
         let timeout_ms = millis(config.transaction_timeout);
         let coordinator = Coordinator::new(cluster, CoordinatorType::Transactions, &id);
-        Some(Self { id, timeout_ms, coordinator })
+        Some(Self { id, timeout_ms, coordinator, unanswered_ends: AtomicU32::new(0) })
     }
 
     pub(super) fn id(&self) -> TransactionalId {
@@ -92,7 +101,14 @@ impl Transactional {
             let identity = Identity { id: response.producer_id.0, epoch: response.producer_epoch };
             outcome(response.error_code, None, identity)
         };
-        self.coordinator.ask(RetryPolicy::Always, build, read).await
+        let identity = self.coordinator.ask(RetryPolicy::Always, build, read).await?;
+        self.unanswered_ends.store(0, Ordering::Relaxed);
+        Ok(identity)
+    }
+
+    /// Whether an EndTxn may still be on its way. It would end the next transaction halfway, unless that has a new epoch.
+    pub(super) fn has_stray_end(&self) -> bool {
+        self.unanswered_ends.load(Ordering::Relaxed) > 0
     }
 
     /// Makes partitions part of the transaction.
@@ -128,13 +144,18 @@ impl Transactional {
 
     pub(super) async fn end(&self, identity: Identity, committed: bool) -> Result<(), ClientError> {
         let build = |_| {
+            self.unanswered_ends.fetch_add(1, Ordering::Relaxed);
             EndTxnRequest::default()
                 .with_transactional_id(self.id())
                 .with_producer_id(ProducerId(identity.id))
                 .with_producer_epoch(identity.epoch)
                 .with_committed(committed)
         };
-        self.coordinator.ask(RetryPolicy::Always, build, |_, response| outcome(response.error_code, None, ())).await
+        let read = |_, response: EndTxnResponse| {
+            self.unanswered_ends.fetch_sub(1, Ordering::Relaxed);
+            outcome(response.error_code, None, ())
+        };
+        self.coordinator.ask(RetryPolicy::Always, build, read).await
     }
 
     /// Sends offsets to the group coordinator, which commits them with the transaction.
@@ -201,7 +222,7 @@ impl Producer {
             }
             (accumulator.identity, accumulator.renew)
         };
-        if old.is_none() || renewed {
+        if old.is_none() || renewed || transactional.has_stray_end() {
             let identity = transactional.identify(old).await?;
             self.shared().accumulator().renew(identity);
         }
