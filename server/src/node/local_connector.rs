@@ -28,8 +28,8 @@ use crate::{
     auth::Principal,
     metadata::Broker,
     net::{Net, TrustedConnection, direct::DirectClient},
-    os::network::{Stream, in_process_pair},
-    transport::{Dialer, Transport, Wire},
+    os::network::{Interruptible, Stream, in_process_pair},
+    transport::{Dialer, GIVEN_UP, Transport, Wire},
 };
 
 /// The bootstrap address under which a [`LocalConnector`] reaches its own broker.
@@ -103,9 +103,12 @@ impl LocalConnector {
         let has_identity =
             self.broker.config.authorizer.is_some() || !(principal.is_broker() || principal == Principal::anonymous());
         // The view knows only the way to the port for brokers.
-        if other.listeners.is_empty() && !has_identity && !self.broker.controller.liveness().view().is_active() {
-            // The plaintext listener also works with an older broker that has no tunnels.
-            return self.dialer.dial(other.host.clone(), other.port).await;
+        let liveness = self.broker.controller.liveness();
+        if other.listeners.is_empty() && !has_identity && !liveness.view().is_active() {
+            // The plaintext listener also works with an older broker that has no tunnels. The connection may outlast the upgrade
+            // that begins the pings.
+            let stream = self.dialer.dial(other.host.clone(), other.port).await?;
+            return Ok(Box::new(Interruptible::new(stream, liveness.until_given_up(other.id), GIVEN_UP)));
         }
         self.open(other.id, target, principal, client, ports).await
     }

@@ -5,6 +5,7 @@ use std::{fmt::Debug, io};
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::abandon::{Abandonable, IsBroken};
 use crate::os::network::Stream;
 
 /// A bidirectional byte stream: TCP, TLS or memory.
@@ -16,6 +17,12 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 pub trait Dialer: Debug + Send + Sync {
     /// Opens a connection. The future is dropped after a timeout.
     fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>>;
+
+    /// Like [`Self::dial`]. If the way is broken when the connection is dropped, its unsent bytes must not arrive later.
+    #[doc(hidden)]
+    fn dial_broker(&self, host: String, port: u16, _: IsBroken) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
+        self.dial(host, port)
+    }
 }
 
 /// Opens plain TCP connections.
@@ -25,5 +32,17 @@ pub struct TcpDialer;
 impl Dialer for TcpDialer {
     fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
         Box::pin(async move { Ok(Box::new(Stream::connect(&host, port).await?) as Box<dyn Wire>) })
+    }
+
+    #[doc(hidden)]
+    fn dial_broker(
+        &self,
+        host: String,
+        port: u16,
+        is_broken: IsBroken,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
+        Box::pin(
+            async move { Ok(Box::new(Abandonable { stream: Stream::connect(&host, port).await?, is_broken }) as _) },
+        )
     }
 }

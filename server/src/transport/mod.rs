@@ -13,6 +13,7 @@
 //! There are locks for a peer's state, the inbound connections and the table of brokers. None is held across an await
 //! or together with another. `node` defines the calls and the membership.
 
+mod abandon;
 mod admission;
 mod close;
 mod config;
@@ -49,3 +50,4 @@ pub use inbound::Service;
 pub use shared::{IdTaken, Losses};
 pub use tls::{PeerName, PeerTls};
 pub use transport::{Dependencies, Transport};
+pub(crate) use tunnel::GIVEN_UP;

@@ -9,7 +9,13 @@ use tokio::{
     time::timeout,
 };
 
-use super::{close::Close, dial::Wire, shared::Shared, tunnel};
+use super::{
+    abandon::{Abandonable, IsBroken},
+    close::Close,
+    dial::Wire,
+    shared::Shared,
+    tunnel,
+};
 use crate::{
     liveness::{Route, Silence},
     os::network::Stream,
@@ -48,15 +54,20 @@ impl Shared {
         if let Some(tls) = &self.config.tls
             && let Some(stream) = tls.connect(broker_id, &host, port).await.inspect_err(report)?
         {
-            return Ok(Box::new(stream));
+            return Ok(Box::new(Abandonable { stream, is_broken: self.is_broken(broker_id) }));
         }
-        self.dialer.dial(host, port).await
+        self.dial(broker_id).await
+    }
+
+    fn is_broken(&self, to: i32) -> IsBroken {
+        let liveness = self.liveness.clone();
+        Box::new(move || liveness.peer(to).route != Route::Direct)
     }
 
     /// Opens a bare connection to the port of a known broker. A caller can thus reach no other address through this one.
     async fn dial(&self, to: i32) -> io::Result<Box<dyn Wire>> {
         let (host, port) = self.address_of(to)?;
-        self.dialer.dial(host, port).await
+        self.dialer.dial_broker(host, port, self.is_broken(to)).await
     }
 
     /// Copies bytes between two other brokers, until either is lost.

@@ -22,7 +22,7 @@ use super::{
     outbound,
     peer_connection::{PeerConnection, QueuedCall},
     shared::{IdTaken, Losses, Shared},
-    tunnel,
+    tunnel::{self, GIVEN_UP},
 };
 use crate::{
     liveness::{Liveness, Silence},
@@ -178,7 +178,6 @@ impl Transport {
     /// # Errors
     /// The broker is unknown or unreachable, or it rejects this broker.
     pub async fn open_tunnel(&self, to: i32) -> io::Result<Box<dyn Wire>> {
-        const GIVEN_UP: &str = "the broker does not answer, or is impaired";
         let opening = async {
             let peer = self.peers.read().lines.get(&to).map(|[peer, ..]| peer.clone());
             let peer = peer.ok_or_else(|| io::Error::other(CallError::NoAddress(to)))?;

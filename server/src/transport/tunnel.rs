@@ -12,6 +12,9 @@ use super::{
 };
 use crate::os::network::Stream;
 
+/// The error of a stream to a broker that the view has given up.
+pub(crate) const GIVEN_UP: &str = "the broker does not answer, or is impaired";
+
 /// Opens a tunnel to broker `to`.
 pub(super) async fn open(shared: &Shared, to: i32) -> Result<Box<dyn Wire>, Close> {
     greet(shared, shared.connect(to, shared.detour_to(to)).await?, to, None).await

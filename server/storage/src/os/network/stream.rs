@@ -71,6 +71,18 @@ impl Stream {
         }
     }
 
+    /// Makes the kernel discard the unsent bytes when the connection closes.
+    #[doc(hidden)]
+    pub fn reset_on_close(&self) {
+        let socket = match self {
+            Self::Tcp(socket) => socket,
+            Self::Tls(stream) => stream.socket(),
+            Self::InProcess(_) => return,
+        };
+        // This fails only if the connection has ended already.
+        let _ = rustix::net::sockopt::set_socket_linger(socket, Some(std::time::Duration::ZERO));
+    }
+
     /// Waits until a plain TCP stream is readable, without holding a buffer. Other streams return at once.
     ///
     /// # Errors
