@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_wire::{
-    queue::{ENTRIES_MAX, FROM_DEFAULT, RETURN, ReceiveRecordsRequest},
+    queue::{ENTRIES_MAX, FROM_DEFAULT, RETURN, ReceiveRecordsRequest, WHOLE_TOKEN},
     queue_links::{AcquireRecordsRequest, Attempt},
     share::{FetchedPartition, GAP, RELEASE, TopicPartitions},
 };
@@ -15,7 +15,9 @@ use super::{
     Queue, QueueRecord, Receipt,
     queue::{RESPONSE_WAIT, RETRY_BRIEFLY, SILENT_AFTER, check, milliseconds},
 };
-use crate::{ClientError, KafkaError, admin::OffsetSpec, cluster::Purpose, error::Subject, reader::AcquiredRecords};
+use crate::{
+    ClientError, KafkaError, admin::OffsetSpec, cluster::Purpose, error::Subject, reader::AcquiredRecords, tasks,
+};
 
 /// A wait ends after this time, so that new partitions join the next one.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -159,13 +161,21 @@ impl Queue {
         self.acquire(leaders, options, &[], None).await
     }
 
+    /// Gives back what a request without a response may have acquired, which would stay locked. This does not wait, because
+    /// its leader may be gone.
+    fn withdraw(&self, topic: &TopicPartitions, token: i64) {
+        let receipt = |&partition| Receipt { topic_id: topic.topic_id, partition, offset: WHOLE_TOKEN, token };
+        let (queue, receipts) = (self.clone(), Vec::from_iter(topic.partitions.iter().map(receipt)));
+        tasks::spawn(async move { queue.give_back(&receipts).await });
+    }
+
     /// With offsets in `only`, there must be one partition.
     pub(super) async fn acquire(
         &self,
         leaders: Ready,
         options: &ReceiveOptions,
         only: &[i64],
-        token: Option<i64>,
+        given_token: Option<i64>,
     ) -> Result<Received, ClientError> {
         let (mut received, mut bytes_left) = (Received::new(), options.bytes_max.max(1));
         for (leader, topic) in leaders {
@@ -175,14 +185,21 @@ impl Queue {
             }
             let (topic_id, token, asked) = (
                 topic.topic_id,
-                token.unwrap_or_else(|| self.client.environment().random().u64() as i64),
+                given_token.unwrap_or_else(|| self.client.environment().random().u64() as i64),
                 Instant::now(),
             );
             let (max_records, max_bytes) = (wanted as i32, bytes_left.try_into().unwrap_or(i32::MAX));
             let lock_ms = options.lock.map_or(-1, milliseconds);
+            let asked_partitions = topic.clone();
             let request =
                 ReceiveRecordsRequest { token, max_records, max_bytes, lock_ms, ..self.request(topic, options.from) };
-            let (lock, partitions) = match self.ask(leader, request, only).await {
+            let response = self.ask(leader, request, only).await;
+            if given_token.is_none()
+                && matches!(response, Err(ClientError::Disconnected { .. } | ClientError::Timeout { .. }))
+            {
+                self.withdraw(&asked_partitions, token);
+            }
+            let (lock, partitions) = match response {
                 Err(_) if !received.is_empty() => break,
                 found => found?,
             };

@@ -46,6 +46,9 @@ pub const ORDERED_KEYS: &str = "tidemark.share.ordered.keys";
 
 /// A type of acknowledgement for a record that no worker has seen. The attempt does not count.
 pub const RETURN: i8 = 100;
+/// In place of an offset for [`RETURN`]: all that the token holds, or would acquire later. Older leaders do nothing.
+#[doc(hidden)]
+pub const WHOLE_TOKEN: i64 = -1;
 /// A type of acknowledgement for a record that has passed its own lifetime. Release 0.1.1 refuses it.
 pub const EXPIRE: i8 = 101;
 /// The lock durations that a request may choose, in milliseconds.

@@ -172,6 +172,9 @@ impl RecordStates {
         acquired: &mut Vec<AcquiredRange>,
         at: Moment<'_>,
     ) -> bool {
+        if self.withdrawn.contains(&demand.holder) {
+            return false;
+        }
         let is_complete = spans.iter().all(|span| self.offer_span(span, demand, acquired, at));
         self.tidy();
         is_complete

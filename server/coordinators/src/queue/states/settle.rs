@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tidemark_wire::{
-    queue::{EXPIRE, FINISHED, HeldLock, LOCK_LOST, RETURN, SETTLED},
+    queue::{EXPIRE, FINISHED, HeldLock, LOCK_LOST, RETURN, SETTLED, WHOLE_TOKEN},
     share::{ACCEPT, AcknowledgedRange, REJECT, RELEASE, RENEW},
 };
 
@@ -12,6 +12,8 @@ use crate::queue::QueueError;
 
 /// How many ranges of settled records are remembered, so that a repeated request succeeds.
 const RECEIPTS_MAX: usize = 4096;
+/// How many tokens are remembered that must acquire nothing.
+const WITHDRAWN_MAX: usize = 64;
 
 /// Records that a token has settled.
 #[derive(Debug, Clone)]
@@ -72,6 +74,10 @@ impl RecordStates {
         for &HeldLock { offset, token } in locks {
             let is_same = |receipt: &Receipt| (receipt.token, receipt.action) == (token, action);
             results.push(match self.run_at(offset) {
+                _ if (action, offset) == (RETURN, WHOLE_TOKEN) => {
+                    self.withdraw(Holder::Token(token));
+                    SETTLED
+                }
                 Some(run) if run.is_held_by(&Holder::Token(token)) => {
                     self.apply(run.within(&(offset..offset + 1)), action, duration_ms, at);
                     match self.receipts.front_mut() {
@@ -93,6 +99,13 @@ impl RecordStates {
         }
         self.tidy();
         Ok(results)
+    }
+
+    /// Undoes a request whose response has not reached its worker. The request itself may still arrive.
+    fn withdraw(&mut self, holder: Holder) {
+        self.change_all(&mut |states, run| Some(if run.is_held_by(&holder) { states.returned(run) } else { run }));
+        self.withdrawn.truncate(WITHDRAWN_MAX - 1);
+        self.withdrawn.push_front(holder);
     }
 
     fn apply(&mut self, mut run: Run, action: i8, duration_ms: Option<u64>, at: Moment<'_>) {

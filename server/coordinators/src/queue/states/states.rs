@@ -112,6 +112,8 @@ pub struct RecordStates {
     /// Rises with each change that must be stored.
     pub sequence: i64,
     pub(super) receipts: VecDeque<Receipt>,
+    /// The tokens whose workers have stopped waiting.
+    pub(super) withdrawn: VecDeque<Holder>,
     pub(super) summary: Summary,
     pub(super) holds: Holds,
     pub returns: Returns,

@@ -320,6 +320,21 @@ fn a_wrong_clock_never_lengthens_a_delay() {
     );
 }
 
+#[test]
+fn a_withdrawn_token_returns_its_records_and_acquires_no_more() {
+    let (mut world, spans) = (World::new(0), [Span { offsets: 0..4, content: Content::Records, batch_epoch: 0 }]);
+    world.settings = settings();
+    let acquire = |world: &mut World, token| {
+        let (mut demand, mut acquired) = (Demand::exact(Holder::Token(token), 1000, 2, 1), Vec::new());
+        world.run(|states, at| states.offer(&spans, &mut demand, &mut acquired, at));
+        Vec::from_iter(acquired.iter().map(|range| (range.first_offset, range.delivery_count)))
+    };
+    assert_eq!([acquire(&mut world, 1), acquire(&mut world, 2)], [[(0, 1)], [(2, 1)]]);
+    let whole = HeldLock { offset: tidemark_wire::queue::WHOLE_TOKEN, token: 2 };
+    world.run(|states, at| states.settle(&[whole], RETURN, None, at)).unwrap();
+    assert_eq!([acquire(&mut world, 2), acquire(&mut world, 3)], [vec![], vec![(2, 1)]]);
+}
+
 /// Fetches, some of which name offsets, meet keys, times, retries and new leaders that have lost the last changes.
 #[test]
 #[ignore = "it takes long: .ci/run suites"]
