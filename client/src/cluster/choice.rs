@@ -108,7 +108,8 @@ impl Cluster {
         doubts.retain(|address, _| all.contains(address));
         all.sort_by_cached_key(|address| {
             let open = self.pool.open_one(address);
-            (doubts.get(address).map(|(doubt, _)| *doubt), open.is_none(), open.and_then(|open| open.throttled_until()))
+            let doubt = doubts.get(address).map(|(doubt, _)| *doubt);
+            (doubt, open.is_none(), self.pool.has_lost(address), open.and_then(|open| open.throttled_until()))
         });
         all
     }

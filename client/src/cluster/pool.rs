@@ -86,6 +86,11 @@ impl Pool {
         (!open.is_unfit()).then(|| open.clone())
     }
 
+    /// Whether the last shared connection has ended. An impaired broker ends them, so that its clients ask another.
+    pub(super) fn has_lost(&self, address: &str) -> bool {
+        self.shared.lock().get(address).and_then(|slot| slot.get()).is_some_and(Connection::is_closed)
+    }
+
     /// Returns an idle connection or opens one. A throttled connection is reused, because a new one would evade the
     /// quota.
     pub(super) async fn lend(

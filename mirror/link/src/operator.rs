@@ -7,6 +7,7 @@ use tidemark_client::{
     Client, ClientConfig, ClientError, Connector,
     wire::edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
 };
+use tokio::time::Instant;
 
 use crate::{
     config::KAFKA,
@@ -24,6 +25,8 @@ use crate::{
 const OVERVIEW_BYTES_MAX: usize = 256 << 20;
 /// The broker's own steps have shorter limits and better messages.
 const REPLY_MAX: Duration = Duration::from_secs(90);
+/// A failure before this time is not the end of one of those steps.
+const EARLY: Duration = Duration::from_secs(5);
 
 /// A client of the link. Clones share their connections.
 #[derive(Debug, Clone)]
@@ -49,6 +52,16 @@ impl Operator {
         receive(&mut self.ask(purpose, String::new(), request).await?.wire, OVERVIEW_BYTES_MAX).await
     }
 
+    /// Asks again after an early failure, because a broker that becomes impaired ends the streams that wait for it.
+    async fn read<T: serde::de::DeserializeOwned>(&self, request: impl Fn() -> Request) -> Result<T> {
+        let begun = Instant::now();
+        match self.overview(TO_DESCRIBE, request()).await {
+            Err(error) if error.kind == ErrorKind::Temporary && begun.elapsed() < EARLY => {}
+            done => return done,
+        }
+        self.overview(TO_DESCRIBE, request()).await
+    }
+
     fn open(&self, request: ServiceRequest) -> BoxFuture<'_, Result<Opened>> {
         Box::pin(self.ask(TO_SERVICE, request.service.clone(), Request::Service(request)))
     }
@@ -58,7 +71,7 @@ impl Operator {
     /// # Errors
     /// There is no such edge, the permission is missing, or the cluster has no link.
     pub async fn describe(&self, edge: Option<String>) -> Result<Overview> {
-        self.overview(TO_DESCRIBE, Request::Describe(edge)).await
+        self.read(|| Request::Describe(edge.clone())).await
     }
 
     /// Commits a change, waits until the running brokers have applied it, and describes the edges that it concerns.
@@ -94,7 +107,7 @@ impl Operator {
     /// # Errors
     /// As [`Self::describe`].
     pub async fn documents(&self) -> Result<BTreeMap<String, StoredDocument>> {
-        self.overview(TO_DESCRIBE, Request::Documents).await
+        self.read(|| Request::Documents).await
     }
 
     /// Opens a stream to [`Host::open_query`](crate::Host::open_query) at an edge.

@@ -18,11 +18,23 @@ impl RequestContext {
 
     /// Responds to a search for leaders. An impaired broker then closes the connection, if others may know better.
     pub(super) fn respond_or_send_away(&self, response: &impl Encodable, may_be_old: bool) -> HandlerAction {
-        // The clients inside the brokers notice the missing controller, and have no listener.
-        let is_last = may_be_old && self.connection.listener.is_some() && self.is_impaired();
+        let is_last = may_be_old && self.sends_away();
         match Reply::encode(response, self.version) {
             Ok(reply) => HandlerAction::Ready(Reply { is_last, ..reply }),
             Err(why) => HandlerAction::Close(why),
         }
+    }
+
+    /// Does the same after a request that clients repeat at one broker until its controller answers.
+    pub(super) fn then_send_away(&self, action: HandlerAction) -> HandlerAction {
+        if !self.sends_away() {
+            return action;
+        }
+        HandlerAction::Exclusive(Box::pin(async move { Ok(Reply { is_last: true, ..action.reply().await? }) }))
+    }
+
+    /// The clients inside the brokers notice the missing controller, and have no listener.
+    fn sends_away(&self) -> bool {
+        self.connection.listener.is_some() && self.is_impaired()
     }
 }

@@ -98,13 +98,16 @@ impl Connection {
 
     /// Serves the connection and returns the reason why it closed.
     pub(super) async fn run(mut self) -> Close {
-        // Requests that wait for this disk would hold their clients until these time out.
-        let disk_fails =
-            self.net.dispatcher.liveness().until_next(|view| view.own.impairment == Some(Impairment::Disk));
+        // Requests that wait for this disk or for other brokers would hold their clients until these time out. The clients inside
+        // the brokers follow the view themselves, except those that wait for their own disk.
+        let is_outside = self.info.listener.is_some();
+        let is_in_the_way = move |cause| is_outside || cause == Impairment::Disk;
+        let impaired =
+            self.net.dispatcher.liveness().until_next(move |view| view.own.impairment.is_some_and(is_in_the_way));
         let close = tokio::select! {
             biased;
             close = self.serve() => close,
-            () = disk_fails => Close::Impaired,
+            () = impaired => Close::Impaired,
         };
         if let Close::Unreadable { file, position, .. } = &close {
             // Record the damage before the client retries, so that it gets a storage error and not another disconnect.

@@ -68,6 +68,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: FindCoordinatorR
     let keys: Vec<_> = keys.into_iter().map(|key| (authorize(&key), key)).collect();
     if keys.iter().all(|(authorized, _)| authorized.is_err())
         || context.broker.controller.image().topic(topic).is_some()
+        || context.is_impaired()
     {
         return context.respond_or_send_away(&response(version, found(context, topic, keys)), true);
     }

@@ -54,7 +54,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRe
     let broker = context.broker.clone();
     // Without a transactional id, Kafka allocates a new producer id and ignores the other fields.
     let Some(transactional_id) = request.transactional_id else {
-        return HandlerAction::decided(version, async move {
+        let allocated = HandlerAction::decided(version, async move {
             match broker.controller.allocate_producer_id().await {
                 Ok(id) => initialised(ProducerIdentity { id, epoch: 0 }),
                 // Kafka returns this retriable error when no controller can allocate a block of ids.
@@ -64,6 +64,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRe
                 Err(error) => refused(error.response_error()),
             }
         });
+        return context.then_send_away(allocated);
     };
     let (transactional_id, timeout_ms) = (transactional_id.to_string(), request.transaction_timeout_ms);
     let request = InitProducerId { transactional_id, timeout_ms, former };
