@@ -32,7 +32,8 @@ fn a_lost_broker_shows_in_the_check_and_the_metrics_while_the_others_stay_ready(
     );
     assert!(is_ready(three.broker(1)) && Http::open(three.broker(2)).get("/ready").status == 503);
     three.kill(2);
-    assert!(cli(three.broker(1), CHECK).failed().contains("no controller") && is_ready(three.broker(1)));
+    assert!(cli(three.broker(1), CHECK).failed().contains("no controller"));
+    until("the last broker is out of service", || !is_ready(three.broker(1)));
     three.start_again(&[2, 3]);
     until("all is well", || cli(three.broker(1), CHECK).code == Some(0) && three.all_running().all(is_ready));
 }

@@ -100,6 +100,9 @@ impl Judge {
         self.longest_pause.note(of_load, now);
         self.disk_peak.note(facts.disk, now);
         self.own.excuse(pause);
+        if pause > self.lease / 2 {
+            self.own.woken = Some(now);
+        }
         let mut others = &(&facts.unfenced | &facts.fenced) | &facts.voters;
         others.remove(&self.id);
         self.contacts.retain(|id, _| others.contains(id));

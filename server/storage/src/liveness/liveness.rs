@@ -38,7 +38,7 @@ impl Liveness {
     /// Whether this broker's clients may have gone to others. Right after a freeze, the view does not know that yet.
     pub fn may_be_given_up(&self) -> bool {
         let view = self.view();
-        let is_old = self.confirmed_until.lock().is_some_and(|until| until + view.slack < Instant::now());
+        let is_old = self.confirmed_until.lock().is_some_and(|until| until < Instant::now());
         view.is_given_up || is_old && view.peers.values().any(Peer::is_connected)
     }
 

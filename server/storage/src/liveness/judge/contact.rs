@@ -10,7 +10,7 @@ use crate::liveness::{Peer, Report, Route, Silence};
 /// A link carries the traffic again once its quality has been good for this many leases.
 const RETURN_LEASES: u32 = 5;
 /// A broker that was silent is told so for this many leases.
-const MISSED_LEASES: u32 = 3;
+pub(super) const MISSED_LEASES: u32 = 3;
 /// An absence continues if the broker fails again within this many leases, so that a flapping one is replaced too.
 const PRESENT_LEASES: u32 = 60;
 

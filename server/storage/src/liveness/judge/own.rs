@@ -3,7 +3,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{Facts, Since, Times, contact::Contact};
+use tokio::time::Instant;
+
+use super::{
+    Facts, Since, Times,
+    contact::{Contact, MISSED_LEASES},
+};
 use crate::liveness::{Impairment, Report, Standing};
 
 /// A disk is slow if it takes half a lease for a sync, and this many times as long as the others.
@@ -21,6 +26,8 @@ pub(super) struct Own {
     pub is_given_up: bool,
     /// Whether no broker has missed this process at some time. Before that, they miss its predecessor.
     has_arrived: bool,
+    /// When this process has last woken from a pause that the others may have noticed.
+    pub woken: Option<Instant>,
     distrusts_disk: bool,
     cut_off: Since,
     slow: Since,
@@ -74,8 +81,11 @@ impl Own {
 
         // A broker that was cut off itself has missed everybody.
         let reports = || contacts.values().filter(|contact| !contact.is_missed).filter_map(Contact::report);
-        let is_missed = reports().any(|other| other.missed.contains(&id) && other.missed.len() < contacts.len().max(2));
-        self.has_arrived |= reports().next().is_some() && reports().all(|other| !other.missed.contains(&id));
-        self.is_given_up = self.has_arrived && is_missed || is_out_of_service || impairment == Some(Impairment::CutOff);
+        let (missing, all) = (reports().filter(|other| other.missed.contains(&id)).count(), reports().count());
+        self.has_arrived |= all > 0 && missing == 0;
+        // One broker's word counts only after a freeze. The fault may otherwise have been its own.
+        let has_woken = self.woken.is_some_and(|at| now - at <= lease * MISSED_LEASES);
+        let is_missed = has_woken && missing > 0 || self.has_arrived && missing * 2 > all;
+        self.is_given_up = is_missed || is_out_of_service || impairment == Some(Impairment::CutOff);
     }
 }

@@ -114,6 +114,22 @@ fn a_frozen_broker_is_lost_and_blames_nobody_when_it_wakes() {
 }
 
 #[test]
+fn a_broker_that_returns_makes_no_other_feel_given_up() {
+    let mut three = Three::new();
+    three.lost = vec![[0, 1], [0, 2], [1, 0], [2, 0]];
+    three.pass(5000);
+    // The others find it again at different times, and so does it.
+    for mended in [[1, 0], [0, 2], [2, 0], [0, 1]] {
+        three.lost.retain(|link| *link != mended);
+        three.pass(250);
+    }
+    for _ in 0..40 {
+        three.pass(250);
+        assert!(!three.view(1).is_given_up && !three.view(2).is_given_up);
+    }
+}
+
+#[test]
 fn a_broker_that_nobody_reaches_leaves_the_service() {
     let mut three = Three::new();
     three.lost = vec![[1, 0], [2, 0]];
