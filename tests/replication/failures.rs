@@ -1,6 +1,6 @@
 //! Real processes that freeze, or whose disks hang. The simulation's story `lasting` checks how long the clients wait.
 
-use std::os::unix::net::UnixDatagram;
+use std::{io::Read, net::TcpStream, os::unix::net::UnixDatagram};
 
 use harness::{Broker, http::Http, rig::SlowDisk, until, wait::TIMEOUT};
 use rustix::process::Signal;
@@ -48,13 +48,52 @@ fn a_frozen_leader_is_named_holds_up_no_command_and_has_no_old_answer_when_it_wa
 }
 
 #[test]
+fn a_coordinator_that_wakes_gives_no_old_offset() {
+    const OFFSET: &str = "/v1/groups/g/offsets/t/0";
+    let (three, ..) = three();
+    let commit = |id, offset: u8| {
+        let body = format!(r#"{{"offset":{offset}}}"#);
+        let mut http = Http::open(three.broker(id));
+        http.send("PUT", OFFSET, &[("Content-Type", "application/json")], body.as_bytes());
+        assert_eq!(http.receive().status, 204);
+    };
+    commit(1, 0);
+    let coordinator = async { three.broker(1).client().await.admin().group_coordinator("g").await };
+    let victim = harness::block_on(coordinator).unwrap() as usize;
+    let mut reader = Http::open(three.broker(victim));
+    assert_eq!(reader.get(OFFSET).json()["offset"], 0);
+    three.broker(victim).signal(Signal::STOP);
+    commit(victim % 3 + 1, 1);
+    three.broker(victim).signal(Signal::CONT);
+    (0..200).for_each(|_| assert_eq!(reader.get(OFFSET).json()["offset"], 1));
+}
+
+#[test]
+fn the_connections_from_before_an_upgrade_follow_the_view() {
+    let mut three = ThreeBrokers::start_with(|_, options| options.http().at_level_0());
+    three.run(&["topic", "create", "t", "--replication-factor", "3"]).success();
+    (1..=3).for_each(|id| super::upgrade::restart_at(&mut three, id, "3"));
+    await_output(three.broker(1), "cluster status", "0 not well");
+    let victim = three.leader("t");
+    let home = three.broker(victim % 3 + 1);
+    assert_eq!(Http::open(home).post("t", &[], b"old").status, 201);
+    cli(home, "cluster upgrade").success();
+    await_health(home);
+    three.broker(victim).signal(Signal::STOP);
+    assert_eq!(Http::open(home).post("t", &[], b"new").status, 201);
+}
+
+#[test]
 fn a_broker_without_a_majority_serves_only_the_console_and_what_no_other_has() {
     let (three, victim, _) = three();
     let alone = three.broker(victim);
     cli(alone, "produce own kept").success();
     cli(alone, &format!("partition move own --to {victim}")).success();
     let signal_others = |signal| (1..=3).filter(|id| *id != victim).for_each(|id| three.broker(id).signal(signal));
+    let mut waiting = TcpStream::connect(alone.kafka()).unwrap();
+    waiting.set_read_timeout(Some(TIMEOUT)).unwrap();
     signal_others(Signal::STOP);
+    assert_eq!(waiting.read(&mut [0]).unwrap(), 0, "a Kafka client stays");
     until("it leaves the service", || alone.printed().contains("it sends its clients away"));
     let voters = cli(alone, "cluster voters");
     assert!(voters.code == Some(1) && !voters.out.contains("leads"), "{}", voters.out);

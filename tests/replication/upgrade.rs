@@ -10,7 +10,7 @@ fn meta_properties(data: &Path) -> String {
     fs::read_to_string(data.join("meta.properties")).unwrap()
 }
 
-fn restart_at(three: &mut ThreeBrokers, id: usize, level_max: &str) {
+pub(super) fn restart_at(three: &mut ThreeBrokers, id: usize, level_max: &str) {
     three.stop(id);
     three.change(id, |options| options.environment("TIDEMARK_TEST_LEVEL", level_max));
     three.start_again(&[id]);

@@ -139,7 +139,8 @@ impl<M: StateMachine> Shards<M> {
     pub(crate) async fn unconfirmed(&self, partitions: BTreeSet<i32>) -> BTreeSet<i32> {
         let topic_id = self.topic.borrow().as_ref().map(|topic| topic.id);
         let doubt = async |index| {
-            let partition = self.partitions.get(topic_id?, index).filter(|partition| partition.role().leads())?;
+            // A shard outlives the leadership of its partition for a moment.
+            let partition = self.partitions.get(topic_id?, index)?;
             (!partition.confirm_leadership().await).then_some(index)
         };
         join_all(partitions.into_iter().map(doubt)).await.into_iter().flatten().collect()
