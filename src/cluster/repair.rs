@@ -57,6 +57,8 @@ impl Repair {
             pause_ms: self.pause.map_or(0, |pause| pause.as_millis().try_into().unwrap_or(i64::MAX)),
         };
         let admin = self.target.client().await?.admin();
+        // This finds the controller. One of an older release then refuses at once, while a forwarded request would wait.
+        admin.describe_cluster().await?;
         let mut response = from_controller(admin.send_to_controller(&request)).await?;
         Admin::check(Subject::Cluster, response.error_code, response.error_message.take())?;
         if self.resume && !response.is_on {

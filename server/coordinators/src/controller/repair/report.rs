@@ -13,7 +13,7 @@ use tidemark_wire::{
 use super::partitions_on;
 use crate::{
     controller::{Controller, ControllerError},
-    metadata::{PartitionInfo, Repair},
+    metadata::{Image, PartitionInfo, Repair},
 };
 
 impl Controller {
@@ -69,7 +69,8 @@ impl Controller {
     fn describe_absence(&self, id: i32, time: Duration) -> AbsentBroker {
         let image = self.image();
         let replicas = partitions_on(&image, id).count();
-        let moving = partitions_on(&image, id).filter(|info| info.wanted_on(id).is_none()).count();
+        let is_moving = |info: &&PartitionInfo| info.wanted_on(id).is_none() && !self.is_stuck(&image, info);
+        let moving = partitions_on(&image, id).filter(is_moving).count();
         let votes = self.voter_ids().contains(&id);
         let rest = self.repair_after().saturating_sub(time);
         let obstacle = if rest.is_zero() { self.repair_obstacle() } else { self.describe_choice_against_repair() };
@@ -93,13 +94,17 @@ impl Controller {
         AbsentBroker { broker: id, absent_ms, replicas: replicas as i32, moving: moving as i32, votes, message }
     }
 
+    /// Whether the sound brokers have no majority of a partition's replicas. A move that has begun then stands still.
+    fn is_stuck(&self, image: &Image, info: &PartitionInfo) -> bool {
+        let is_sound = |id: &i32| image.broker(*id).is_some_and(|broker| self.is_sound(broker));
+        let is_empty = |id: &i32| info.adding().contains(id) && !info.isr.contains(id);
+        info.broker_ids().iter().filter(|id| is_sound(id) && !is_empty(id)).count() * 2 <= info.replicas.len()
+    }
+
     /// Says why nothing moves, although the repair may work.
     fn describe_remainder(&self, id: i32, replicas: usize) -> String {
         let image = self.image();
-        let is_sound = |id: &i32| image.broker(*id).is_some_and(|broker| self.is_sound(broker));
-        let is_stuck =
-            |info: &&PartitionInfo| info.broker_ids().into_iter().filter(is_sound).count() * 2 <= info.replicas.len();
-        let stuck = partitions_on(&image, id).filter(is_stuck).count();
+        let stuck = partitions_on(&image, id).filter(|info| self.is_stuck(&image, info)).count();
         let mut causes = Vec::new();
         if stuck > 0 {
             causes.push(format!("{stuck} of its partitions have no majority without it, so it must return"));
