@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use clap::Args;
 use serde_json::Value;
 use tidemark_client::{
-    Admin,
+    Admin, ClientError,
     wire::devices::{ManageDevicesRequest, ManageDevicesResponse, Parameter},
 };
 use tokio::runtime::{Builder, Runtime};
@@ -97,7 +97,12 @@ impl Registry {
         let parameters = parameters.iter().filter_map(|(name, value)| Some(Parameter::new(name, (*value)?))).collect();
         let request =
             ManageDevicesRequest { method: method.to_owned(), resource, tenant, device, parameters, body: body.into() };
-        Ok(self.runtime.block_on(self.admin.manage_devices(&request, wait))?)
+        let send = || self.runtime.block_on(self.admin.manage_devices(&request, wait));
+        match send() {
+            // The client asks another broker next.
+            Err(ClientError::Disconnected { .. }) if method == "GET" => Ok(send()?),
+            response => Ok(response?),
+        }
     }
 
     pub fn call(

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tidemark_client::{
     Admin, ClientError,
-    wire::mqtt::{BRIDGES, CLIENTS, ManageMqttRequest},
+    wire::mqtt::{BRIDGES, CLIENTS, ManageMqttRequest, TOPICS},
 };
 use tokio::time::timeout;
 
@@ -30,11 +30,12 @@ async fn ask(admin: &Admin, broker: i32, request: &ManageMqttRequest) -> Result<
 /// # Errors
 /// There is no such broker, or it refuses the request.
 pub async fn ask_any(admin: &Admin, request: &ManageMqttRequest) -> Result<Value> {
-    let mut failure = no_port();
+    let (mut failure, only_reads) = (no_port(), [TOPICS, CLIENTS, BRIDGES].contains(&request.action));
     for broker in admin.describe_cluster().await?.brokers {
         match ask(admin, broker.id, request).await {
             Err(error) if error.lacks_mqtt() => {}
             Err(error @ ClientError::Connect { .. }) => failure = error.into(),
+            Err(error @ ClientError::Disconnected { .. }) if only_reads => failure = error.into(),
             Err(error) if error.kafka_error().is_some_and(|error| error.name == "BROKER_NOT_AVAILABLE") => {
                 failure = error.into()
             }

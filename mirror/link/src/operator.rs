@@ -59,6 +59,8 @@ impl Operator {
             Err(error) if error.kind == ErrorKind::Temporary && begun.elapsed() < EARLY => {}
             done => return done,
         }
+        // The metadata tells the client which broker is impaired.
+        self.0.admin().describe_cluster().await?;
         self.overview(TO_DESCRIBE, request()).await
     }
 
