@@ -27,6 +27,7 @@ fn the_repair_waits_for_room_and_for_a_pause_keeps_its_rate_and_prepares_for_the
     await_output(first, "cluster status --check", "no other broker has room for 1 of its replicas");
 
     assert!(cli(first, "cluster repair --pause 4h").success().starts_with("the repair is paused for 4 hours"));
+    assert!(cli(first, "cluster repair --on").success().starts_with("the repair is paused"));
     let fourth = broker().member(4, &three.voters).set("tidemark.raft.listener", &free_address().to_string());
     let fourth = with_settings(fourth).start();
     let progress = || {

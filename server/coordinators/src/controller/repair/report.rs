@@ -25,7 +25,10 @@ impl Controller {
             (TURN_ON | TURN_OFF, _) => {
                 let switch = |repair: &mut Repair| {
                     repair.is_on = request.action == TURN_ON;
-                    repair.paused_until_ms = 0;
+                    // A script that makes sure that the repair is on must not end the pause of a maintenance.
+                    if !repair.is_on {
+                        repair.paused_until_ms = 0;
+                    }
                 };
                 self.change_repair(switch).await?;
             }
