@@ -36,7 +36,10 @@ impl Health {
         if self.url == LOCAL && std::env::var_os("TIDEMARK_BOOTSTRAP").is_some() {
             output::note(&format!("this asks {LOCAL}, because TIDEMARK_BOOTSTRAP names no HTTP port"));
         }
-        let unreachable = |cause| Failure::new(cause).next("name the URL of the broker's HTTP port");
+        let unreachable = |cause| {
+            Failure::new(cause)
+                .next("name the URL of the broker's HTTP port; if that is right, the broker is down or frozen")
+        };
         let endpoint = HttpEndpoint::new(&self.url, self.ca.as_deref()).map_err(unreachable)?;
         let (status, body) =
             connect::run(async { endpoint.get("/ready?scope=broker", 64 << 10).await.map_err(unreachable) })?;

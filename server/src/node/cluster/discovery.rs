@@ -77,7 +77,13 @@ pub(in crate::node) async fn discover_cluster(
             Verdict::Wait(missing) => {
                 if last_logged.elapsed() > LOG_INTERVAL {
                     last_logged = Instant::now();
-                    tracing::info!(?missing, "waiting for all voters to respond before forming a new cluster");
+                    if missing.is_empty() {
+                        tracing::info!(
+                            "waiting for another voter to form the cluster; its log says which brokers it misses"
+                        );
+                    } else {
+                        tracing::info!(?missing, "waiting for all voters to respond before forming a new cluster");
+                    }
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;
                 continue;

@@ -80,7 +80,7 @@ impl JoinClient<'_> {
             if last_logged.elapsed() > LOG_INTERVAL {
                 last_logged = Instant::now();
                 let node = self.joining.node;
-                tracing::warn!(%node, next_step = NO_MAJORITY, "cannot join the cluster, because the metadata log has no leader");
+                tracing::warn!(%node, next_step = NO_MAJORITY, "cannot join the cluster, because no leader of the metadata log answers");
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
