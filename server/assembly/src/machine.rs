@@ -12,7 +12,7 @@ use tidemark_server::{
         network::{Listener, Stream},
         random::Random,
     },
-    transport::{Dialer, TcpDialer},
+    transport::{self, Dialer, IsBroken, TcpDialer},
 };
 use tidemark_store::{SharedStore, StoreConfig, StoreError};
 
@@ -111,9 +111,19 @@ impl Machine {
 #[derive(Debug, Default)]
 struct NotedPorts(tidemark_system::Mutex<Vec<SocketAddr>>);
 
+#[deny(clippy::missing_trait_methods)]
 impl Dialer for NotedPorts {
-    fn dial(&self, _: String, _: u16) -> BoxFuture<'static, io::Result<Box<dyn tidemark_server::transport::Wire>>> {
+    fn dial(&self, _: String, _: u16) -> BoxFuture<'static, io::Result<Box<dyn transport::Wire>>> {
         Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+
+    fn dial_broker(
+        &self,
+        host: String,
+        port: u16,
+        _: IsBroken,
+    ) -> BoxFuture<'static, io::Result<Box<dyn transport::Wire>>> {
+        self.dial(host, port)
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::os::network::Stream;
 
 /// Tells whether the way of a connection has broken.
+#[doc(hidden)]
 pub type IsBroken = Box<dyn Fn() -> bool + Send>;
 
 /// A stream that is reset if its way is broken when it is dropped.

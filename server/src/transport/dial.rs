@@ -29,6 +29,7 @@ pub trait Dialer: Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDialer;
 
+#[deny(clippy::missing_trait_methods)]
 impl Dialer for TcpDialer {
     fn dial(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Wire>>> {
         Box::pin(async move { Ok(Box::new(Stream::connect(&host, port).await?) as Box<dyn Wire>) })

@@ -41,6 +41,8 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use abandon::IsBroken;
 pub use config::TransportConfig;
 pub use dial::{Dialer, TcpDialer, Wire};
 pub use error::{AdmissionError, CallError, Refusal};
