@@ -3,7 +3,7 @@
 //! A request is handled locally if this broker is the controller. While the controller changes, the request is retried
 //! until its timeout. A standalone broker never forwards.
 
-use std::{net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{net::Ipv4Addr, pin::pin, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
@@ -52,11 +52,12 @@ impl ControllerRequest {
         HandlerAction::Exclusive(Box::pin(self.response()))
     }
 
-    /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout.
+    /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout or when it sends the client away.
     pub(super) async fn response(self) -> Result<Reply, String> {
         let wait_ms = self.timeout_ms.clamp(*WAIT_MS.start(), *WAIT_MS.end());
         let deadline = Instant::now() + Duration::from_millis(wait_ms.unsigned_abs().into());
         let controller = self.context.broker.controller.clone();
+        let mut impaired = pin!(controller.liveness().until_next(|view| view.own.impairment.is_some()));
         let mut hint = None;
         loop {
             let role = controller.role();
@@ -89,6 +90,9 @@ impl ControllerRequest {
                 return self.handle_locally().await;
             }
             tokio::select! {
+                biased;
+                // The connection is about to close, which would not tell the client why.
+                () = &mut impaired, if self.context.connection.listener.is_some() => return self.handle_locally().await,
                 () = controller.role_changed(role) => {}
                 () = sleep(RETRY) => {}
             }

@@ -49,6 +49,8 @@ pub(super) struct Connection {
 
 /// A client that has no other broker keeps a new connection this long, so that it can do its work between two.
 const SENT_AWAY_AFTER: Duration = Duration::from_secs(1);
+/// When the broker becomes impaired, requests that give up for that reason have this long to say so.
+const LAST_RESPONSES_WITHIN: Duration = Duration::from_millis(100);
 
 enum Event {
     ResponseReady(Result<(), Close>),
@@ -104,10 +106,14 @@ impl Connection {
         let is_in_the_way = move |cause| is_outside || cause == Impairment::Disk;
         let impaired =
             self.net.dispatcher.liveness().until_next(move |view| view.own.impairment.is_some_and(is_in_the_way));
+        let sent_away = async {
+            impaired.await;
+            sleep(LAST_RESPONSES_WITHIN).await;
+        };
         let close = tokio::select! {
             biased;
             close = self.serve() => close,
-            () = impaired => Close::Impaired,
+            () = sent_away => Close::Impaired,
         };
         if let Close::Unreadable { file, position, .. } = &close {
             // Record the damage before the client retries, so that it gets a storage error and not another disconnect.
