@@ -19,6 +19,7 @@ use super::{
     error::{AdmissionError, CallError, REFUSAL_BYTES_MAX},
     frame::{Form, Frame},
     hello::{Envelope, Hello, HelloResponse},
+    identity::Lane,
     metrics::ConnectionGuard,
     peer_connection::{PeerConnection, ResponseSender},
     reader::FrameReader,
@@ -56,6 +57,8 @@ pub(super) async fn run(peer: Arc<PeerConnection>) {
                 biased;
                 close = poll_fn(|cx| calling.poll(cx)) => close,
                 () = peer.until_rerouted(via) => Close::Rerouted,
+                // A forwarded request must not arrive after its failure was reported. Terms make late appends harmless.
+                () = peer.until_silent(), if peer.lane == Lane::Bulk => Close::NoResponse,
             };
             peer.shared.metrics.closed(close.reason());
             peer.shared.note_end(peer.to, peer.lane, &close);

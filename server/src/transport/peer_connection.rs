@@ -24,6 +24,7 @@ use super::{
     identity::Lane,
     shared::Shared,
 };
+use crate::liveness::Route;
 
 /// The fixed cost of a call, which bounds the number of small calls in the queue.
 const CALL_BYTES: usize = 128;
@@ -183,6 +184,11 @@ impl PeerConnection {
     /// Resolves when a new connection would not go through `via`.
     pub(super) async fn until_rerouted(&self, via: Option<i32>) {
         self.shared.liveness.until(|view| self.lane != Lane::Ping && view.peer(self.to).route.detour() != via).await;
+    }
+
+    /// Resolves when the broker turns silent.
+    pub(super) async fn until_silent(&self) {
+        self.shared.liveness.until_next(|view| view.peer(self.to).route == Route::Silent).await;
     }
 
     /// Records a successful handshake.

@@ -9,6 +9,7 @@ use super::{
     *,
 };
 use crate::{
+    liveness::{Peer, Route, View},
     os::network::Stream,
     transport::hello::{Envelope, HelloResponse},
 };
@@ -49,6 +50,25 @@ async fn a_cut_fails_exactly_the_calls_in_flight() {
         result.unwrap();
     }
     assert_eq!(caller.failed("cut"), 101);
+}
+
+/// The call could be a deletion whose client has been told that it failed.
+#[tokio::test(start_paused = true)]
+async fn a_bulk_call_to_a_broker_that_turns_silent_does_not_arrive_when_the_link_works_again() {
+    let (caller, callee, links) = linked(&config());
+    let send = |body| caller.transport.call(2, Lane::Bulk, ECHO, vec![Bytes::from_static(body)], TIMEOUT);
+    send(b"before").await.unwrap();
+    links.hold(true);
+    let given_up = send(b"given up");
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let silent = Peer { route: Route::Silent, ..Peer::default() };
+    caller.transport.liveness().publish(View { peers: [(2, silent)].into(), ..View::default() });
+    drop(given_up);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    links.hold(false);
+    caller.transport.liveness().publish(View::default());
+    send(b"after").await.unwrap();
+    assert_eq!(callee.script.seen(), ["before", "after"]);
 }
 
 /// Both sides report a broken connection, but not one that was closed on purpose.
