@@ -1,7 +1,10 @@
 //! ManageRepair, a Tidemark request that shows or switches the automatic repair. The controller handles it.
 
 use kafka_protocol::protocol::Request;
-use tidemark_wire::own_message::{exchanges, fields};
+use tidemark_wire::{
+    controller_response::ControllerResponse,
+    own_message::{exchanges, fields},
+};
 
 /// Changes nothing, and needs only Describe on the cluster. The other actions need Alter.
 pub const SHOW: i8 = 0;
@@ -62,3 +65,9 @@ exchanges! {
 
 /// Key, first and last version of the request.
 pub const VERSIONS: [(i16, i16, i16); 1] = [(ManageRepairRequest::KEY, 0, 0)];
+
+impl ControllerResponse for ManageRepairResponse {
+    fn has_error(&self, code: i16) -> bool {
+        self.error_code == code
+    }
+}

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use tidemark_wire::{
     amount::Amount,
+    controller_response::ControllerResponse,
     own_message::{exchanges, fields},
 };
 
@@ -95,4 +96,10 @@ pub struct PointDifference {
     pub lacking: Amount,
     /// It has deleted these.
     pub expired: Amount,
+}
+
+impl ControllerResponse for NoteDamageResponse {
+    fn has_error(&self, code: i16) -> bool {
+        self.error_code == code
+    }
 }

@@ -4,7 +4,13 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kafka_protocol::{messages::TopicName, protocol::StrBytes};
 
-use crate::{Client, ClientError, KafkaError, cluster::Cluster, connection::Connection, error::Subject, wire::Call};
+use crate::{
+    Client, ClientError, KafkaError,
+    cluster::Cluster,
+    connection::Connection,
+    error::Subject,
+    wire::{Call, controller_response::ControllerResponse},
+};
 
 /// One result per requested item, with its name, in request order.
 pub type Outcomes<T> = Vec<(String, Result<T, ClientError>)>;
@@ -34,10 +40,36 @@ impl Admin {
         self.client.cluster()
     }
 
-    /// Sends a change to the controller. It is retried only if it cannot have been applied.
-    pub(super) async fn command<C: Call>(&self, build: impl Fn(i16) -> C) -> Result<C::Response, ClientError> {
-        let cluster = self.cluster();
-        unless_done(cluster, || cluster.controller(), build).await
+    /// Sends a change to the controller.
+    pub(super) async fn command<C>(&self, build: impl Fn(i16) -> C) -> Result<C::Response, ClientError>
+    where
+        C: Call<Response: ControllerResponse>,
+    {
+        let build = &build;
+        self.change(|| self.cluster().controller(), |connection| async move { connection.call(build).await }).await
+    }
+
+    /// Sends a change. Only the connecting is retried, because nothing was sent then. After NOT_CONTROLLER, which a broker
+    /// that is cut off gives too, one other broker gets the request.
+    pub(super) async fn change<R: ControllerResponse, F, G>(
+        &self,
+        connect: impl Fn() -> F,
+        send: impl Fn(Connection) -> G,
+    ) -> Result<R, ClientError>
+    where
+        F: Future<Output = Result<Connection, ClientError>>,
+        G: Future<Output = Result<R, ClientError>>,
+    {
+        let first = self.with_retries(&connect).await?;
+        let response = send(first.clone()).await?;
+        if response.is_not_controller()
+            && self.cluster().find_other_controller(first.address()).await
+            && let Ok(second) = connect().await
+            && second.address() != first.address()
+        {
+            return send(second).await;
+        }
+        Ok(response)
     }
 
     /// Sends a change of several items and retries those that exceeded a quota, until the retry timeout. Such items
@@ -118,25 +150,6 @@ fn is_over_quota<T>((_, response): &(String, Result<T, KafkaError>)) -> bool {
 /// Converts the error code of a request about one broker.
 pub(super) fn of_broker(broker: i32, code: i16, message: Option<StrBytes>) -> Result<(), ClientError> {
     outcome(code, message, ()).map_err(|error| ClientError::kafka(Subject::Named(format!("broker {broker}")), error))
-}
-
-/// Sends a request, and retries only if no connection could be opened, because nothing was sent then.
-pub(super) async fn unless_done<C: Call, F>(
-    cluster: &Cluster,
-    connect: impl Fn() -> F,
-    build: impl Fn(i16) -> C,
-) -> Result<C::Response, ClientError>
-where
-    F: Future<Output = Result<Connection, ClientError>>,
-{
-    let mut backoff = cluster.backoff();
-    loop {
-        match connect().await {
-            Ok(connection) => return connection.call(&build).await,
-            Err(error) if error.retryable() => backoff.pause(error).await?,
-            Err(error) => return Err(error),
-        }
-    }
 }
 
 /// Sorts results into request order. A missing result becomes an error, and a repeated name gets its result again.

@@ -38,7 +38,7 @@ impl Admin {
     pub fn export_metadata(&self) -> Reply<'_, ExportMetadataResponse> {
         Box::pin(async move {
             let request = ExportMetadataRequest { timeout_ms: self.timeout_ms() };
-            let mut response = call(&self.controller_connection().await?, &request).await?;
+            let mut response = self.send_to_controller(&request).await?;
             check(Subject::Cluster, response.error_code, response.error_message.take()).map(|()| response)
         })
     }
@@ -46,7 +46,7 @@ impl Admin {
     /// Takes one step of a restore, and returns what differs from the backup.
     pub fn alter_restore<'a>(&'a self, request: &'a AlterRestoreRequest) -> Reply<'a, Vec<String>> {
         Box::pin(async move {
-            let response = call(&self.controller_connection().await?, request).await?;
+            let response = self.send_to_controller(request).await?;
             check(Subject::Cluster, response.error_code, response.error_message).map(|()| response.notes)
         })
     }

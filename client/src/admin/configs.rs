@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 
 use super::{
     Admin, Outcomes,
-    admin::{in_order, outcome, text, unless_done},
+    admin::{in_order, outcome, text},
 };
 use crate::{ClientError, connection::Connection, error::Subject};
 
@@ -238,7 +238,8 @@ impl Admin {
                 .with_configs(changes.iter().map(alterable).collect());
             IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only)
         };
-        let response = unless_done(self.cluster(), || self.connection_for(&resource.served_as), build).await?;
+        let send = |connection: Connection| async move { connection.call(build).await };
+        let response = self.change(|| self.connection_for(&resource.served_as), send).await?;
         let responses = response
             .responses
             .into_iter()

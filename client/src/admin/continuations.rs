@@ -30,7 +30,7 @@ impl Admin {
     /// # Errors
     /// The change was refused, or its result is unknown.
     pub async fn continue_copy(&self, request: &ContinueCopyRequest) -> Result<Continuation, ClientError> {
-        let response = call(&self.controller_connection().await?, request).await?;
+        let response = self.send_to_controller(request).await?;
         outcome(response.error_code, response.error_message.map(Into::into), response.continuation)
             .map_err(|error| ClientError::kafka(Subject::Topic(request.topic.clone()), error))
             .and_then(checked)

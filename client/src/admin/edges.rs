@@ -2,7 +2,7 @@
 
 use tokio::time::timeout;
 
-use super::{Admin, mirrors::call, outcome};
+use super::{Admin, outcome};
 use crate::{
     connection::{Connection, raw},
     error::{ClientError, Subject},
@@ -22,7 +22,7 @@ impl Admin {
     /// # Errors
     /// The name is invalid or in use, the cluster's level is too low, or the request failed.
     pub async fn alter_namespace(&self, request: &AlterNamespaceRequest) -> Result<(), ClientError> {
-        let response = call(&self.controller_connection().await?, request).await?;
+        let response = self.send_to_controller(request).await?;
         checked(response.error_code, response.error_message, ())
     }
 

@@ -210,20 +210,9 @@ impl Admin {
         changed.map_or_else(|| Err(ClientError::kafka(Subject::Topic(topic), left_out())), |(_, changed)| changed)
     }
 
-    /// Connects for a change that must not be repeated. It retries only this step, because nothing was sent yet.
-    pub(super) async fn controller_connection(&self) -> Result<Connection, ClientError> {
-        let mut backoff = self.cluster().backoff();
-        loop {
-            match self.cluster().controller().await {
-                Err(error) if error.retryable() => backoff.pause(error).await?,
-                connected => return connected,
-            }
-        }
-    }
-
     async fn alter_mirrors(&self, topics: Vec<AlterMirror>) -> Result<Outcomes<MirroredTopic>, ClientError> {
         let request = AlterMirrorsRequest { topics, timeout_ms: self.timeout_ms() };
-        let response = call(&self.controller_connection().await?, &request).await?;
+        let response = self.send_to_controller(&request).await?;
         let outcomes = response.topics.into_iter().map(|topic| {
             let message = topic.error_message.clone().map(Into::into);
             let (name, error_code) = (topic.topic.clone(), topic.error_code);

@@ -1,4 +1,4 @@
-//! Sends any of Tidemark's own requests once, so that a new one needs no change of the client.
+//! Sends any of Tidemark's own requests, so that a new one needs no change of the client.
 
 use std::time::Duration;
 
@@ -7,13 +7,16 @@ use crate::{
     connection::Reply,
     error::{ClientError, Subject},
     mirror_link::version_served,
-    wire::Call,
+    wire::{Call, controller_response::ControllerResponse},
 };
 
 #[doc(hidden)]
 impl Admin {
-    pub async fn send_to_controller<C: Call>(&self, request: &C) -> Result<C::Response, ClientError> {
-        call(&self.controller_connection().await?, request).await
+    pub async fn send_to_controller<C>(&self, request: &C) -> Result<C::Response, ClientError>
+    where
+        C: Call<Response: ControllerResponse>,
+    {
+        self.change(|| self.cluster().controller(), |connection| async move { call(&connection, request).await }).await
     }
 
     pub async fn send_to_broker<C: Call>(

@@ -96,14 +96,14 @@ impl Admin {
     }
 
     async fn alter_route(&self, request: AlterRouteRequest) -> Result<(), ClientError> {
-        let connection = self.controller_connection().await?;
+        let connection = self.with_retries(|| self.cluster().controller()).await?;
         if !request.options.is_empty() && version_served::<AlterRouteRequest>(&connection).await? == 0 {
             let address = connection.address();
             return Err(ClientError::Invalid(format!(
                 "the broker {address} has no routes with windows or payloads; upgrade it to Tidemark 0.2.0"
             )));
         }
-        let response = call(&connection, &request).await?;
+        let response = self.send_to_controller(&request).await?;
         outcome(response.error_code, response.error_message.map(Into::into), ())
             .map_err(|error| ClientError::kafka(Subject::Named(format!("route {}", request.name)), error))
     }

@@ -21,7 +21,7 @@ impl Admin {
     /// # Errors
     /// The request failed, or the controller has refused it.
     pub async fn alter_store(&self, request: &AlterStoreRequest) -> Result<(), ClientError> {
-        let response = call(&self.controller_connection().await?, request).await?;
+        let response = self.send_to_controller(request).await?;
         outcome(response.error_code, response.error_message.map(Into::into), ())
             .map_err(|error| ClientError::kafka(Subject::Cluster, error))
     }

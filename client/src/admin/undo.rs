@@ -61,7 +61,7 @@ impl Admin {
 
     /// Takes one step of a topic's restore.
     pub async fn restore_topic(&self, request: &RestoreTopicRequest) -> Result<RestoreTopicResponse, ClientError> {
-        let mut response = call(&self.controller_connection().await?, request).await?;
+        let mut response = self.send_to_controller(request).await?;
         self.cluster().invalidate(&request.name);
         check(Subject::Topic(request.name.clone()), response.error_code, response.error_message.take())
             .map(|()| response)
@@ -70,7 +70,7 @@ impl Admin {
     /// Deletes for good what was set aside, and returns whether there was anything. Other clusters set nothing aside.
     pub async fn purge_topic(&self, name: &str, is_deleted: bool) -> Result<bool, ClientError> {
         let request = PurgeTopicRequest { name: name.to_owned(), is_deleted };
-        let response = match call(&self.controller_connection().await?, &request).await {
+        let response = match self.send_to_controller(&request).await {
             Err(ClientError::UnsupportedVersion { .. }) => return Ok(false),
             response => response?,
         };

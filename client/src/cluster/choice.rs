@@ -70,6 +70,17 @@ impl Cluster {
         Ok(better.await.ok().and_then(Result::ok).unwrap_or(response))
     }
 
+    /// Makes another broker than this one the target of changes. Returns false if none names a controller.
+    pub(crate) fn find_other_controller<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            self.experience.doubt(address, Doubt::Impaired);
+            let others: Vec<_> = self.ranked().into_iter().filter(|other| other != address).collect();
+            let asking = self.metadata_of(&others, Some(&[]), Creation::Never);
+            let response = timeout(self.late_after() * others.len() as u32, asking).await;
+            matches!(response, Ok(Ok(response)) if response.controller.is_some())
+        })
+    }
+
     /// Returns the bootstrap list for a client with its own connections, in the order of this one's experience.
     pub(super) fn bootstrap_for_sibling(&self) -> Vec<String> {
         let mut ranked = self.ranked();

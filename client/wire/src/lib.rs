@@ -16,6 +16,8 @@ pub mod broker_files;
 mod call;
 pub mod consumer_protocol;
 pub mod continuation;
+#[doc(hidden)]
+pub mod controller_response;
 pub mod copy_history;
 pub mod devices;
 pub mod direct;

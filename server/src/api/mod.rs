@@ -16,7 +16,6 @@ mod between_brokers;
 mod config_entry;
 mod confinement;
 mod context;
-mod controller_response;
 mod dispatch;
 mod error_code;
 mod fetch_session;

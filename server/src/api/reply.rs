@@ -5,9 +5,9 @@ use std::{future::Future, pin::Pin};
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, future::BoxFuture};
 use kafka_protocol::protocol::Encodable;
+use tidemark_wire::controller_response::ControllerResponse;
 use tokio::io::DuplexStream;
 
-use super::controller_response::ControllerResponse;
 use crate::{
     os::disk::SharedFile,
     tasks::{self, TaskKind},

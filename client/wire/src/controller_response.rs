@@ -10,8 +10,8 @@ use kafka_protocol::{
         UnregisterBrokerResponse, UpdateFeaturesResponse,
     },
 };
-use tidemark_messages::{repair::ManageRepairResponse, store_upkeep::NoteDamageResponse};
-use tidemark_wire::{
+
+use crate::{
     backup::{AlterRestoreResponse, ExportMetadataResponse},
     continuation::ContinueCopyResponse,
     edge::AlterNamespaceResponse,
@@ -23,7 +23,7 @@ use tidemark_wire::{
 };
 
 /// A response with error codes.
-pub(super) trait ControllerResponse {
+pub trait ControllerResponse {
     /// Whether the response contains this error code.
     fn has_error(&self, code: i16) -> bool;
 
@@ -70,8 +70,6 @@ responses! {
     AlterRouteResponse: |response, is| is(response.error_code);
     AlterLossesResponse: |response, is| is(response.error_code);
     AlterStoreResponse: |response, is| is(response.error_code);
-    ManageRepairResponse: |response, is| is(response.error_code);
-    NoteDamageResponse: |response, is| is(response.error_code);
     PurgeTopicResponse: |response, is| is(response.error_code);
     RestoreTopicResponse: |response, is| is(response.error_code);
     ContinueCopyResponse: |response, is| is(response.error_code);
