@@ -49,6 +49,20 @@ fn it_confirms_a_new_topic_before_it_stops() {
 }
 
 #[test]
+fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
+    let three = ThreeBrokers::start();
+    let frozen = three.broker(three.controller());
+    let mut waiting = frozen.connect();
+    cli(frozen, "topic create t --replication-factor 3").success();
+    let other = three.broker(freeze_controller(&three) % 3 + 1);
+    let created = std::thread::spawn(move || waiting.ask(&create_request("t", 1, 3, &[]), 7).topics.remove(0));
+    until("another controller deletes the topic", || cli(other, "topic delete t").code == Some(0));
+    frozen.signal(Signal::CONT);
+    let created = created.join().unwrap();
+    assert_eq!(created.error_code, 0, "{created:?}");
+}
+
+#[test]
 fn a_check_during_the_election_reports_only_the_lost_broker() {
     let three = ThreeBrokers::start();
     let frozen = freeze_controller(&three);

@@ -2,7 +2,9 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tidemark_record::{BatchBuilder, BatchHeader, Records, batch, builder, compression::INFLATED_BYTES_MAX};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::error::StartError;
@@ -53,6 +55,10 @@ impl MetadataLog for PartitionLog {
 
     fn end_offset(&self) -> i64 {
         self.partition.log_end_offset()
+    }
+
+    fn has_lease(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.partition.may_serve_reads(Instant::now()).await && self.partition.role().leads() })
     }
 
     fn size_bytes(&self) -> u64 {

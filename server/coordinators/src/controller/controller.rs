@@ -240,7 +240,9 @@ impl Controller {
     pub(super) fn leaving(&self) -> BTreeSet<i32> {
         let view = self.liveness.view();
         let mut leaving = self.sessions().leaving();
-        leaving.extend(view.peers_that(Peer::is_failing));
+        // After this broker's own freeze, the others miss it without being at fault.
+        let is_excused = |peer: &Peer| view.is_given_up && peer.misses_us && !peer.is_impaired();
+        leaving.extend(view.peers_that(|peer| peer.is_failing() && !is_excused(peer)));
         leaving.extend(view.own.impairment.map(|_| self.config.node_id));
         leaving
     }

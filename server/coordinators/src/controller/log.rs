@@ -52,6 +52,12 @@ pub trait MetadataLog: Send + Sync {
     /// Returns this broker's view of the log's replicas.
     fn quorum(&self) -> Quorum;
 
+    /// Resolves to whether this broker leads the log, and no successor can exist.
+    #[doc(hidden)]
+    fn has_lease(&self) -> Pin<Box<dyn Future<Output = bool> + Send + '_>> {
+        Box::pin(std::future::ready(true))
+    }
+
     /// Returns the size of the log on this broker.
     fn size_bytes(&self) -> u64 {
         0

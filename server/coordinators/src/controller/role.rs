@@ -125,7 +125,8 @@ impl Controller {
     }
 
     /// Takes the change lock, which the caller must hold until its records are proposed. An abandoned proposal may
-    /// still be committed, so this also waits until the image contains the whole log.
+    /// still be committed, so this also waits until the image contains the whole log. It needs the lease, because a
+    /// refusal is never proposed, and a controller that wakes from a freeze would base it on an old image.
     ///
     /// # Errors
     /// [`ProposeError::NotController`].
@@ -134,6 +135,9 @@ impl Controller {
         let role = self.role();
         let settled = tokio::time::timeout(SETTLED_WITHIN, self.see(role, self.log.end_offset())).await;
         settled.unwrap_or_else(|_| Err(ProposeError::NotController { leader: None }.into()))?;
+        if role != Role::Alone && !self.log.has_lease().await {
+            return Err(ProposeError::NotController { leader: None }.into());
+        }
         Ok(guard)
     }
 }
