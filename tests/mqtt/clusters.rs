@@ -8,6 +8,7 @@ use std::{
 };
 
 use harness::{eventually, mqtt::*, rig::Random, until, wait::TIMEOUT};
+use rustix::process::Signal;
 use tidemark_system::Mutex;
 
 use super::setup::*;
@@ -58,6 +59,32 @@ fn sessions_retained_messages_and_wills_belong_to_the_whole_cluster() {
     second.gets("lost");
     client(three.broker(2)).publish("gone", "only-once");
     second.gets("only-once");
+}
+
+#[test]
+fn a_broker_that_wakes_takes_no_session_that_it_cannot_keep() {
+    let three = three();
+    let (frozen, healthy) = (three.broker(1), three.broker(2));
+    drop(resume(healthy, "moved"));
+    frozen.signal(Signal::STOP);
+    let [mut given_up, mut waiting] = [(); 2].map(|()| Mqtt::open(frozen.port("mqtt")).unwrap());
+    given_up.send(&Connect::persistent("moved").encode());
+    drop(given_up);
+    let mut moved = resume(healthy, "moved").subscribed("a", 1);
+    until("the broker is fenced", || {
+        [2, 3].iter().any(|id| three.broker(*id).printed().contains("it is fenced broker_id=1"))
+    });
+    waiting.send(&Connect::persistent("waiting").encode());
+    frozen.signal(Signal::CONT);
+    let accepted = waiting.read().filter(|(_, body)| body[1] == 0).map(|_| waiting);
+    let again = || {
+        eventually("the broker accepts", TIMEOUT, || Connect::persistent("waiting").try_to(frozen.port("mqtt")).ok())
+    };
+    let mut returned = accepted.unwrap_or_else(again).subscribed("a", 1);
+    until("the cluster is whole", || crate::program::cli(healthy, "cluster status --check").code == Some(0));
+    client(healthy).publish("a", "once");
+    moved.gets("once");
+    returned.gets("once");
 }
 
 const COUNT: usize = 400;

@@ -121,6 +121,8 @@ impl BrokerProbe for Probe {
         Box::pin(async move {
             if let Some(outage) = self.state.outage() {
                 return Err(outage);
+            } else if self.state.has_missed_metadata() {
+                return Err("this broker was away, and has yet to catch up with the metadata".to_owned());
             } else if self.state.has_slow_disk(SYNC_MAX) {
                 return Err(format!("the disk of this broker takes over {} s for a sync", SYNC_MAX.as_secs()));
             }

@@ -97,7 +97,7 @@ pub trait LocalBroker: Send + Sync {
     fn id(&self) -> i32;
     /// Whether no other broker can join before this one restarts.
     fn is_alone(&self) -> bool;
-    /// Whether a broker is registered and not fenced.
+    /// Whether a broker is registered, not fenced, and in service.
     fn is_up(&self, broker: i32) -> bool;
     /// Returns the number of brokers, including voters that have not registered yet.
     fn cluster_size(&self) -> usize;

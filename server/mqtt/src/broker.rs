@@ -121,7 +121,7 @@ impl Broker {
     /// Ends a session, and a connection that has it. Its will is not published.
     pub async fn delete_session(&self, principal: &str, client_id: &str) -> Result {
         let mut claim = self.sessions.enter(principal, client_id).await;
-        claim.acquire().await?;
+        claim.acquire(|| false).await?;
         let subscriptions = claim.stored().unwrap_or_default().subscriptions;
         self.close(claim, Session { subscriptions, ..Session::default() }).await
     }

@@ -3,7 +3,7 @@
 use std::{
     future::poll_fn,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
 };
 
 use tidemark_server_gateway::{Buffered, ByteStream, Reservation};
@@ -20,12 +20,16 @@ const ALIAS_BYTES_MAX: usize = 128 << 10;
 const HEAD_BYTES: usize = 66 << 10;
 /// A client that has not logged in cannot use a higher limit for packets.
 const CONNECT_BYTES_MAX: usize = 1 << 20;
+/// The input that is read before CONNACK, to find out whether the stream ends after it.
+const EARLY_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct Socket {
     pub stream: Buffered,
     services: Arc<Services>,
     /// The bytes of an oversized PUBLISH that were removed from the input.
     skipped: usize,
+    /// Whether the end of the stream was read.
+    has_ended: bool,
     /// The name of the PUBLISH for which the connection ends.
     pub refused_name: Option<Box<str>>,
     reservation: Reservation,
@@ -47,6 +51,7 @@ impl Socket {
             drops_refused: services.options.drops_refused,
             aliases_max: services.config.aliases_max,
             skipped: 0,
+            has_ended: false,
             refused_name: None,
             stream: Buffered::new(stream),
             services,
@@ -162,9 +167,19 @@ impl Socket {
 
     /// Reads some bytes. Returns false at the end of the stream.
     pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        let len = ready!(self.stream.poll_read(context));
-        self.services.totals.received.bytes.add(len);
-        Poll::Ready(len > 0)
+        if !self.has_ended {
+            let len = ready!(self.stream.poll_read(context));
+            self.services.totals.received.bytes.add(len);
+            self.has_ended = len == 0;
+        }
+        Poll::Ready(!self.has_ended)
+    }
+
+    /// Reads what has arrived, and returns whether the client has closed the connection after that.
+    pub fn has_left(&mut self) -> bool {
+        let mut context = Context::from_waker(Waker::noop());
+        while self.stream.input.len() < EARLY_BYTES_MAX && self.poll_read(&mut context) == Poll::Ready(true) {}
+        self.has_ended
     }
 
     /// Sends the output, or discards it if the stream is broken.

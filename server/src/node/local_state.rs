@@ -56,8 +56,17 @@ impl LocalState {
     #[doc(hidden)]
     pub fn is_in_service(&self, id: i32) -> bool {
         let view = self.liveness().view();
-        let is_out = if id == self.id() { view.own.is_out_of_service } else { view.peer(id).is_out_of_service() };
+        let is_out = match id == self.id() {
+            true => view.own.is_out_of_service || self.has_missed_metadata(),
+            false => view.peer(id).is_out_of_service(),
+        };
         !is_out && self.image().is_available(id)
+    }
+
+    /// Returns whether this broker has yet to apply metadata from the time in which the others have missed it.
+    #[doc(hidden)]
+    pub fn has_missed_metadata(&self) -> bool {
+        self.0.controller.image_handle().applied() < self.liveness().view().missed_metadata_end
     }
 
     /// Returns why this broker cannot serve its clients, if it cannot.

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use harness::mqtt::{Connect, Message, PUBACK, QOS1, packet, text};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    time::sleep,
+};
 use turmoil::net::TcpStream;
 
 use super::ledger::{Flow, Ledger, TOPIC};
@@ -79,6 +82,30 @@ pub async fn log_in(broker: i32, id: &str) -> TcpStream {
     let mut stream = open(broker, MQTT_PORT, &Connect::persistent(id).encode()).await.into_inner();
     assert_eq!(read_packet(&mut stream).await.expect("the login is answered").1[1], 0, "the login is refused");
     stream
+}
+
+/// Tries a broker until it accepts the client.
+pub async fn log_in_at_last(broker: i32, id: &str) -> TcpStream {
+    loop {
+        if let Ok(mut stream) = connect(address_of(broker, MQTT_PORT)).await
+            && stream.write_all(&Connect::persistent(id).encode()).await.is_ok()
+            && read_packet(&mut stream).await.is_some_and(|(_, body)| body[1] == 0)
+        {
+            return stream;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Sends CONNECT, and leaves after two seconds.
+pub async fn give_up_login(mut stream: TcpStream, id: &str) {
+    let _ = stream.write_all(&Connect::persistent(id).encode()).await;
+    sleep(Duration::from_secs(2)).await;
+}
+
+pub async fn has_session(stream: &mut TcpStream) -> bool {
+    stream.write_all(&packet(0xC0, &[])).await.is_ok()
+        && read_packet(stream).await.is_some_and(|(first, _)| first == 0xD0)
 }
 
 pub async fn mqtt_logins(ledger: &Ledger) {

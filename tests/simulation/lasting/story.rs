@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     errands::{Errands, client_config},
-    network::{AMQP_PORT, HTTP_PORT, KAFKA_PORT, LINK_PORT, MQTT_PORT, RAFT_PORT, STOMP_PORT, address_of},
+    network::{AMQP_PORT, HTTP_PORT, KAFKA_PORT, LINK_PORT, MQTT_PORT, RAFT_PORT, STOMP_PORT, address_of, connect},
     plan::{EDGE, Plan, one_of},
     run, threads,
     trace::{self, Moment},
@@ -264,14 +264,21 @@ impl Story {
         let Self { fault, .. } = *self;
         let home = self.ledger.home;
         let ledger = self.ledger.clone();
-        let (mut events, mut session) = self.within(PAUSE_MAX, home, async move |_| {
+        let (mut events, mut session, attempt, operator) = self.within(PAUSE_MAX, victim, async move |client| {
             spawn_local(async move { kafka::distrust(&ledger, victim).await });
-            (gateways::event_stream(victim).await, gateways::subscribe(victim, "stranded").await)
+            let attempt = connect(address_of(victim, MQTT_PORT)).await.unwrap();
+            (gateways::event_stream(victim).await, gateways::subscribe(victim, "stranded").await, attempt, client)
         });
         self.pass(Duration::from_millis(self.world.random.between(1500, 2500)));
         fault.cause(&mut self.world, victim, other);
         let ends = threads::now() + LASTS;
         self.within(REPORT_WITHIN, home, async move |client| {
+            let command = async {
+                if fault == Fault::CutOff {
+                    create(&operator, "asked-at-the-victim", 1).await;
+                }
+            };
+            tokio::join!(command, gateways::give_up_login(attempt, "moved"));
             if let Some(cause) = fault.report(victim, other) {
                 await_state(&client, |state| state.concerns().iter().any(|one| one.message.contains(&cause))).await;
             }
@@ -290,16 +297,20 @@ impl Story {
             );
         }
         self.within(PAUSE_MAX, home, async |client| client.admin().list_groups().await.unwrap());
+        let mut moved = self.within(SETTLES_WITHIN, home, async move |_| gateways::log_in_at_last(home, "moved").await);
         if self.repairs {
             self.await_repair(victim);
         }
         self.pass(ends.saturating_sub(threads::now()));
         Fault::heal(&mut self.world);
         self.within(SETTLES_WITHIN, home, async move |client| {
+            let mut returned = gateways::log_in_at_last(victim, "returned").await;
             await_state(&client, |state| state.concerns().is_empty()).await;
             await_readiness(victim).await;
+            sleep(PAUSE_MAX).await;
+            assert!(gateways::has_session(&mut moved).await, "a login that was given up has taken the session back");
+            assert!(gateways::has_session(&mut returned).await, "the victim has accepted a session too early");
         });
-        self.pass(PAUSE_MAX);
     }
 
     fn await_repair(&mut self, victim: i32) {

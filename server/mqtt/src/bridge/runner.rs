@@ -158,7 +158,9 @@ impl Runner {
 
     /// Stores the subscriptions before the first connection, so that messages wait from now on.
     async fn prepare(&self, state: &Mutex<BridgeState>) -> Result {
-        let mut socket = Socket::new(Box::new(tokio::io::empty()), self.broker.services.clone());
+        // A stream that has ended would not take the session from another broker.
+        let (silent, _other_end) = tokio::io::duplex(1);
+        let mut socket = Socket::new(Box::new(silent), self.broker.services.clone());
         let mut connection = self.open(&mut socket, None).await?;
         let past = Past::of(&self.broker.sessions, &self.config);
         if past.has_moved {

@@ -21,7 +21,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::store::{CONTENDED, SessionStore, TAKEN_OVER_ELSEWHERE};
+use super::store::{
+    SessionStore,
+    claim::{CONTENDED, TAKEN_OVER_ELSEWHERE},
+};
 use crate::{
     refusal::{Reason, Result},
     services::PATIENCE,

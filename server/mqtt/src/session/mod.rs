@@ -10,4 +10,4 @@ mod wills;
 pub(crate) use duty::Duty;
 pub(crate) use fenced::FencedWrites;
 pub(crate) use state::{Flight, Lifetime, Session, Will};
-pub(crate) use store::{BRIDGE_PAST_ROWS, BRIDGE_ROWS, Claim, SITE_ROWS, SessionStore, WillState};
+pub(crate) use store::{BRIDGE_PAST_ROWS, BRIDGE_ROWS, SITE_ROWS, SessionStore, WillState, claim::Claim};

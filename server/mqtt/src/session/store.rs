@@ -4,6 +4,8 @@
 //! stamps with one id. A broker claims the session by writing the owner's row with a higher epoch, after which the
 //! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
 
+pub(super) mod claim;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
@@ -12,23 +14,21 @@ use std::{
 
 use bytes::Bytes;
 use tidemark_client::{Rows, wire::own_topics::MQTT_SESSIONS};
-use tidemark_record::{
-    FieldReader,
-    dedup::{Sequence, Verdict},
-};
-use tidemark_server_gateway::{StateTable, digest, rows_under};
+use tidemark_record::FieldReader;
+use tidemark_server_gateway::{StateTable, rows_under};
 use tidemark_system::Mutex;
 use tokio::{
-    sync::{self, Notify, OwnedMutexGuard},
+    sync::{self, Notify},
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Lifetime, Session, fenced::FencedWrites, rule_changes, state::VERSION, wills::RetainedWills};
+use self::claim::Claim;
+use super::{Lifetime, Session, rule_changes, state::VERSION, wills::RetainedWills};
 use crate::{
     identity::{DEVICE, Identity},
-    refusal::{Reason, Refusal, Result},
+    refusal::{Reason, Result},
     services::Services,
-    signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER},
+    signal::{OWNER_CHANGED, Signal, TAKEN_OVER},
 };
 
 const TOPIC: &str = MQTT_SESSIONS.name;
@@ -45,10 +45,8 @@ const WANTED: &str = "w/";
 const HANDOVER_WAIT: Duration = Duration::from_millis(2500);
 /// It gets this much longer if its broker responds, because its disk may be slow.
 const HANDOVER_EXTENSION: Duration = Duration::from_secs(5);
-const CLAIM_ATTEMPTS: u32 = 50;
-
-pub(super) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
-pub(super) const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
+/// A broker takes clients only while it is in service. The others may need this long to hear of its return.
+const CLAIM_VOUCHES_FOR: Duration = Duration::from_secs(1);
 
 pub(crate) struct SessionStore {
     pub(super) services: Arc<Services>,
@@ -67,13 +65,6 @@ pub(crate) enum WillState {
     Due,
 }
 
-/// What a claim does about another broker that wants the same session.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Rival {
-    TakeOver,
-    Yield,
-}
-
 /// The signal of a session's newest connection, and the lock that its connections hold one after another.
 type Slot = (Arc<Signal>, Arc<sync::Mutex<()>>);
 
@@ -87,18 +78,8 @@ struct Local {
     deadlines: Mutex<BTreeSet<(i64, Arc<str>)>>,
     /// The sessions that may have an owner without a connection.
     unchecked: Mutex<BTreeSet<Arc<str>>>,
-}
-
-/// The exclusive use of a session on this broker, and with an epoch also in the cluster.
-pub(crate) struct Claim {
-    store: Arc<SessionStore>,
-    /// The principal, a line break, and the client id.
-    key: Arc<str>,
-    pub signal: Arc<Signal>,
-    epoch: Option<i64>,
-    next_number: i64,
-    fenced: Option<Arc<FencedWrites>>,
-    _turn: OwnedMutexGuard<()>,
+    /// When the newest claim of each broker was read.
+    claimed: Mutex<BTreeMap<i32, Instant>>,
 }
 
 fn key(principal: &str, client_id: &str) -> Arc<str> {
@@ -125,11 +106,16 @@ pub(super) fn epoch_max(rows: &Rows) -> i64 {
 }
 
 impl Local {
+    fn has_just_claimed(&self, broker: i32) -> bool {
+        self.claimed.lock().get(&broker).is_some_and(|at| at.elapsed() < CLAIM_VOUCHES_FOR)
+    }
+
     fn observe(&self, key: &str, old: Option<&Bytes>, new: Option<&Bytes>) {
         let slots = self.slots.lock();
         if let Some(key) = key.strip_prefix(OWNER) {
             slots.get(key).into_iter().for_each(|(signal, _)| signal.raise(OWNER_CHANGED));
             self.unchecked.lock().extend(new.map(|_| key.into()));
+            self.claimed.lock().extend(new.and_then(decode_owner).map(|(_, broker)| (broker, Instant::now())));
             self.owners_changed.notify_one();
         } else if let Some(key) = key.strip_prefix(STATE) {
             self.wills.observe(key, old, new);
@@ -255,22 +241,17 @@ impl SessionStore {
             std::mem::replace(&mut slot.0, signal.clone()).raise(TAKEN_OVER);
             slot.1.clone()
         };
-        Claim {
-            _turn: lock.lock_owned().await,
-            store: self.clone(),
-            key,
-            signal,
-            epoch: None,
-            next_number: 0,
-            fenced: None,
-        }
+        Claim::new(self.clone(), key, signal, lock.lock_owned().await)
+    }
+
+    async fn until_released(&self, key: &str, epoch: i64) {
+        let mut rows = self.table.subscribe();
+        while self.owner_epoch(key) == Some(epoch) && rows.changed().await.is_ok() {}
     }
 
     /// Asks another broker to give a session up, and waits for a limited time until it has.
     async fn request_handover(&self, key: &str, epoch: i64, owner: i32) -> Result {
-        let mut rows = self.table.subscribe();
         self.table.put(format!("{WANTED}{epoch}/{key}"), None).await?.await?;
-        let released = async { while self.owner_epoch(key) == Some(epoch) && rows.changed().await.is_ok() {} };
         let deadline = Instant::now() + HANDOVER_WAIT;
         let responsive = async {
             // Most handovers are over before the request is sent.
@@ -280,7 +261,7 @@ impl SessionStore {
         };
         tokio::select! {
             biased;
-            () = released => {}
+            () = self.until_released(key, epoch) => {}
             () = responsive => {}
         }
         Ok(())
@@ -321,7 +302,7 @@ impl SessionStore {
             let (signal, lock) = Slot::default();
             let (false, Ok(turn)) = (slots.contains_key(&key), lock.clone().try_lock_owned()) else { return Ok(None) };
             slots.insert(key.clone(), (signal.clone(), lock));
-            Claim { store: self.clone(), key, signal, epoch: None, next_number: 0, fenced: None, _turn: turn }
+            Claim::new(self.clone(), key, signal, turn)
         };
         self.table.refresh().await?;
         let now_ms = self.services.cluster.now_ms();
@@ -331,6 +312,11 @@ impl SessionStore {
         else {
             return Ok(None);
         };
+        let other = claim.owner().map(|(_, id)| id).filter(|id| *id != self.services.cluster.broker.id());
+        // The session stays due, so the next search looks at it again.
+        if other != failed && other.is_some_and(|id| self.local.has_just_claimed(id)) {
+            return Ok(None);
+        }
         claim.write_owner(epoch.saturating_add(1)).await?;
         Ok(claim.epoch.map(|_| claim))
     }
@@ -349,177 +335,5 @@ impl SessionStore {
         let mut sharing =
             states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
         sharing.any(|session| session.subscriptions.iter().any(|one| one.filter == filter))
-    }
-}
-
-impl Claim {
-    /// Returns the principal and the client id.
-    pub fn names(&self) -> (&str, &str) {
-        self.key.rsplit_once('\n').unwrap_or_default()
-    }
-
-    fn row(&self) -> Option<Bytes> {
-        self.store.table.rows().get(&[STATE, &self.key].concat()).cloned()
-    }
-
-    pub fn stored(&self) -> Option<Session> {
-        Session::decode(&self.row()?)
-    }
-
-    pub fn is_stored(&self, session: &Session) -> bool {
-        self.row() == self.epoch.map(|epoch| session.encode(epoch))
-    }
-
-    fn owner(&self) -> Option<(i64, i32)> {
-        owner(&self.store.table.rows(), &self.key)
-    }
-
-    /// Returns the owner if it is another broker that is running.
-    fn other_owner(&self) -> Option<(i64, i32)> {
-        let broker = &self.store.services.cluster.broker;
-        self.owner().filter(|(_, owner)| *owner != broker.id() && broker.is_up(*owner))
-    }
-
-    fn last_epoch(&self) -> Option<i64> {
-        self.owner().map(|(epoch, _)| epoch).max(self.row().as_ref().and_then(lifetime).map(|own| own.epoch))
-    }
-
-    /// Returns the flags that were raised, or an error if another broker has the session.
-    pub fn poll_signal(&self, context: &std::task::Context<'_>) -> Result<u8> {
-        let flags = self.signal.take(context);
-        if flags & OWNER_CHANGED != 0 && self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(flags) }
-    }
-
-    /// Fails if the flags say that the connection must end.
-    pub fn check_flags(flags: u8) -> Result {
-        Reason::ShuttingDown.unless(flags & STOPPING == 0, "the broker is stopping, or is changing its rules")?;
-        Reason::TakenOver.unless(flags & TAKEN_OVER == 0, "another connection has the same client id")
-    }
-
-    /// Returns the other sessions that have a retained will with this name.
-    pub fn rival_wills(&self, name: &str) -> Vec<Arc<str>> {
-        self.store.local.wills.rivals(&self.key, name)
-    }
-
-    /// A single broker needs no fence, because a connection waits for the writes of its predecessor.
-    pub fn fenced_writes(&mut self) -> Option<Arc<FencedWrites>> {
-        let epoch = self.epoch.filter(|_| !self.store.services.cluster.broker.is_alone())?;
-        Some(self.fenced.get_or_insert_with(|| FencedWrites::new(self.store.clone(), self.key.clone(), epoch)).clone())
-    }
-
-    pub fn is_lost(&self) -> bool {
-        self.epoch.is_some() && self.epoch != self.owner().map(|(epoch, _)| epoch)
-    }
-
-    /// Takes the session from any other broker. A single broker writes nothing until there is something to store.
-    pub async fn acquire(&mut self) -> Result {
-        self.take(Rival::TakeOver).await
-    }
-
-    /// Fails if another running broker has the session, or is the first to claim it.
-    pub async fn acquire_if_free(&mut self) -> Result {
-        self.take(Rival::Yield).await
-    }
-
-    async fn take(&mut self, rival: Rival) -> Result {
-        let (store, broker) = (&self.store, &self.store.services.cluster.broker);
-        store.record_rules().await?;
-        store.table.refresh().await?;
-        if broker.is_alone() && self.last_epoch().is_none() {
-            return Ok(());
-        } else if let (Rival::TakeOver, Some((epoch, owner))) = (rival, self.other_owner()) {
-            Box::pin(store.request_handover(&self.key, epoch, owner)).await?;
-        }
-        self.raise_epoch(rival).await.map(drop)
-    }
-
-    async fn raise_epoch(&mut self, rival: Rival) -> Result<i64> {
-        self.store.table.create().await?;
-        self.store.record_rules().await?;
-        let mut epoch = self.last_epoch().unwrap_or(0).max(self.store.epoch_min()).saturating_add(1);
-        // The leader also remembers the epochs of deleted sessions, and the time is usually above them. Brokers that yield
-        // must choose the same epoch, so that the leader refuses all but the first.
-        if rival == Rival::TakeOver {
-            epoch = epoch.max(self.store.services.cluster.now_ms());
-        }
-        for attempt in 0..CLAIM_ATTEMPTS {
-            if rival == Rival::Yield {
-                self.store.table.refresh().await?;
-                if self.other_owner().is_some() {
-                    return Err(TAKEN_OVER_ELSEWHERE);
-                }
-            }
-            match self.write_owner(epoch).await? {
-                _ if self.epoch.is_some() => {
-                    return if self.is_lost() { Err(TAKEN_OVER_ELSEWHERE) } else { Ok(epoch) };
-                }
-                Verdict::StaleEpoch(higher) => epoch = higher.saturating_add(1),
-                Verdict::InProgress => sleep(Duration::from_millis(attempt.into())).await,
-                _ => epoch = epoch.saturating_add(1),
-            }
-        }
-        Err(CONTENDED)
-    }
-
-    /// Of two brokers that choose the same epoch, the second gets a mismatch.
-    async fn write_owner(&mut self, epoch: i64) -> Result<Verdict> {
-        let row =
-            [&[VERSION][..], &epoch.to_be_bytes(), &self.store.services.cluster.broker.id().to_be_bytes()].concat();
-        self.next_number = 0;
-        self.signal.epoch.store(epoch, Ordering::Relaxed);
-        let verdict = self.append(epoch, vec![(OWNER, Some(row.into()))]).await?;
-        if matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(Some(_))) {
-            self.epoch = Some(epoch);
-            self.store.table.refresh().await?;
-        }
-        Ok(verdict)
-    }
-
-    async fn append(&mut self, epoch: i64, rows: Vec<(&str, Option<Bytes>)>) -> Result<Verdict> {
-        let first = Sequence { epoch, number: self.next_number, resume_at: 0 };
-        self.next_number += rows.len() as i64;
-        let rows = rows.into_iter().map(|(kind, value)| ([kind, &self.key].concat(), value)).collect();
-        Ok(self.store.table.claim(digest(&[self.key.as_bytes()]), Some(first), rows).await?)
-    }
-
-    async fn write(&mut self, session: Option<&Session>, releases: bool) -> Result {
-        let epoch = match (self.epoch, session) {
-            (Some(epoch), _) => epoch,
-            (None, Some(_)) => self.raise_epoch(Rival::TakeOver).await?,
-            (None, None) => return Ok(()),
-        };
-        if self.is_lost() {
-            return Err(TAKEN_OVER_ELSEWHERE);
-        }
-        let mut rows = vec![(STATE, session.map(|session| session.encode(epoch)))];
-        rows.extend(releases.then_some((OWNER, None)));
-        match self.append(epoch, rows).await? {
-            Verdict::Written(_) | Verdict::Duplicate(_) => Ok(()),
-            Verdict::StaleEpoch(_) => Err(TAKEN_OVER_ELSEWHERE),
-            _ => Err(CONTENDED),
-        }
-    }
-
-    pub async fn save(&mut self, session: &Session) -> Result {
-        self.write(Some(session), false).await
-    }
-
-    /// Stores or deletes the session, and gives it up.
-    pub async fn release(mut self, session: Option<&Session>) -> Result {
-        self.write(session, true).await
-    }
-}
-
-impl Drop for Claim {
-    fn drop(&mut self) {
-        let mut slots = self.store.local.slots.lock();
-        if slots.get(&self.key).is_some_and(|(signal, _)| Arc::ptr_eq(signal, &self.signal)) {
-            slots.remove(&self.key);
-        }
-        // The owner's row remains if the last write has failed.
-        if self.next_number > 0 || self.store.exists() {
-            self.store.local.unchecked.lock().insert(self.key.clone());
-            self.store.local.owners_changed.notify_one();
-        }
     }
 }

@@ -49,8 +49,9 @@ pub(in crate::node) async fn follow_view(liveness: Liveness, groups: RaftGroups,
     let mut views = liveness.follow();
     let mut old = Arc::<View>::default();
     let mut elections = FuturesUnordered::new();
-    let out_of_service =
-        |view: &View| (view.own.is_out_of_service, Vec::from_iter(view.peers_that(Peer::is_out_of_service)));
+    let out_of_service = |view: &View| {
+        (view.own.is_out_of_service, view.missed_metadata_end, Vec::from_iter(view.peers_that(Peer::is_out_of_service)))
+    };
     loop {
         let new = views.borrow_and_update().clone();
         groups.follow_view(&old, &new);

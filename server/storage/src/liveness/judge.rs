@@ -204,6 +204,7 @@ impl Judge {
         View {
             own: self.own.standing,
             is_given_up: self.own.is_given_up,
+            missed_metadata_end: self.own.missed_metadata_end,
             peers,
             slack: self.lease * leases.min(SLACK_LEASES_MAX),
         }

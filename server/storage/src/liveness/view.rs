@@ -109,6 +109,8 @@ pub struct View {
     pub own: Standing,
     /// This broker is out of service, or the others have just been missing it. Its clients may have gone to them.
     pub is_given_up: bool,
+    /// The offset that the others' metadata had when this broker last returned. An older image may hide that it is fenced.
+    pub missed_metadata_end: i64,
     /// The other registered brokers and voters.
     pub peers: BTreeMap<i32, Peer>,
     /// How much longer than usual an election may take, because the working brokers or their disks are slow.

@@ -24,6 +24,9 @@ const SERVICE_PATIENCES: u32 = 2;
 pub(super) struct Own {
     pub standing: Standing,
     pub is_given_up: bool,
+    pub missed_metadata_end: i64,
+    /// Whether no report has arrived since this broker was given up.
+    awaits_report: bool,
     /// Whether no broker has missed this process at some time. Before that, they miss its predecessor.
     has_arrived: bool,
     /// When this process has last woken from a pause that the others may have noticed.
@@ -87,5 +90,15 @@ impl Own {
         let has_woken = self.woken.is_some_and(|at| now - at <= lease * MISSED_LEASES);
         let is_missed = has_woken && missing > 0 || self.has_arrived && missing * 2 > all;
         self.is_given_up = is_missed || is_out_of_service || impairment == Some(Impairment::CutOff);
+        self.note_missed_metadata(contacts);
+    }
+
+    /// Takes the others' offsets while this broker is given up, and once more afterwards.
+    fn note_missed_metadata(&mut self, contacts: &BTreeMap<i32, Contact>) {
+        if self.is_given_up || self.awaits_report {
+            let newest = contacts.values().filter_map(Contact::report).map(|report| report.metadata_offset).max();
+            self.missed_metadata_end = newest.unwrap_or(self.missed_metadata_end);
+            self.awaits_report = self.is_given_up || newest.is_none();
+        }
     }
 }
