@@ -2,7 +2,7 @@
 
 use kafka_protocol::protocol::Request;
 use tidemark_wire::{
-    controller_response::ControllerResponse,
+    controller_response::{ControllerResponse, NOT_CONTROLLER},
     own_message::{exchanges, fields},
 };
 
@@ -67,7 +67,7 @@ exchanges! {
 pub const VERSIONS: [(i16, i16, i16); 1] = [(ManageRepairRequest::KEY, 0, 0)];
 
 impl ControllerResponse for ManageRepairResponse {
-    fn has_error(&self, code: i16) -> bool {
-        self.error_code == code
+    fn is_not_controller(&self) -> bool {
+        self.error_code == NOT_CONTROLLER
     }
 }

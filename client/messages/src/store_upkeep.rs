@@ -9,7 +9,7 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use tidemark_wire::{
     amount::Amount,
-    controller_response::ControllerResponse,
+    controller_response::{ControllerResponse, NOT_CONTROLLER},
     own_message::{exchanges, fields},
 };
 
@@ -99,7 +99,7 @@ pub struct PointDifference {
 }
 
 impl ControllerResponse for NoteDamageResponse {
-    fn has_error(&self, code: i16) -> bool {
-        self.error_code == code
+    fn is_not_controller(&self) -> bool {
+        self.error_code == NOT_CONTROLLER
     }
 }

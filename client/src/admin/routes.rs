@@ -9,6 +9,7 @@ use super::{Admin, admin::outcome, mirrors::call};
 pub use crate::wire::route::DescribedRoute;
 use crate::{
     ClientError,
+    connection::Connection,
     error::Subject,
     mirror_link::version_served,
     wire::route::{ADD, AlterRouteRequest, DescribeRoutesRequest, REMOVE, RouteOffset, RouteOption},
@@ -96,14 +97,17 @@ impl Admin {
     }
 
     async fn alter_route(&self, request: AlterRouteRequest) -> Result<(), ClientError> {
-        let connection = self.with_retries(|| self.cluster().controller()).await?;
-        if !request.options.is_empty() && version_served::<AlterRouteRequest>(&connection).await? == 0 {
-            let address = connection.address();
-            return Err(ClientError::Invalid(format!(
-                "the broker {address} has no routes with windows or payloads; upgrade it to Tidemark 0.2.0"
-            )));
-        }
-        let response = self.send_to_controller(&request).await?;
+        let request = &request;
+        let send = |connection: Connection| async move {
+            if !request.options.is_empty() && version_served::<AlterRouteRequest>(&connection).await? == 0 {
+                let address = connection.address();
+                return Err(ClientError::Invalid(format!(
+                    "the broker {address} has no routes with windows or payloads; upgrade it to Tidemark 0.2.0"
+                )));
+            }
+            call(&connection, request).await
+        };
+        let response = self.change(|| self.cluster().controller(), send).await?;
         outcome(response.error_code, response.error_message.map(Into::into), ())
             .map_err(|error| ClientError::kafka(Subject::Named(format!("route {}", request.name)), error))
     }

@@ -1,14 +1,11 @@
 //! Detects NOT_CONTROLLER in a response, so that the request can be retried on another broker, as Kafka does.
 
-use kafka_protocol::{
-    error::ResponseError,
-    messages::{
-        AddRaftVoterResponse, AlterClientQuotasResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
-        AlterUserScramCredentialsResponse, CreateAclsResponse, CreatePartitionsResponse, CreateTopicsResponse,
-        DeleteAclsResponse, DeleteTopicsResponse, ElectLeadersResponse, FindCoordinatorResponse,
-        IncrementalAlterConfigsResponse, InitProducerIdResponse, MetadataResponse, RemoveRaftVoterResponse,
-        UnregisterBrokerResponse, UpdateFeaturesResponse,
-    },
+use kafka_protocol::messages::{
+    AddRaftVoterResponse, AlterClientQuotasResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
+    AlterUserScramCredentialsResponse, CreateAclsResponse, CreatePartitionsResponse, CreateTopicsResponse,
+    DeleteAclsResponse, DeleteTopicsResponse, ElectLeadersResponse, FindCoordinatorResponse,
+    IncrementalAlterConfigsResponse, InitProducerIdResponse, MetadataResponse, RemoveRaftVoterResponse,
+    UnregisterBrokerResponse, UpdateFeaturesResponse,
 };
 
 use crate::{
@@ -24,21 +21,19 @@ use crate::{
 
 /// A response with error codes.
 pub trait ControllerResponse {
-    /// Whether the response contains this error code.
-    fn has_error(&self, code: i16) -> bool;
-
     /// Whether the responding broker was not the controller.
-    fn is_not_controller(&self) -> bool {
-        self.has_error(ResponseError::NotController.code())
-    }
+    fn is_not_controller(&self) -> bool;
 }
+
+/// The error code.
+pub const NOT_CONTROLLER: i16 = 41;
 
 /// Implements the trait from a response type and an expression that tests all its error codes.
 macro_rules! responses {
     ($($response:ty: |$message:ident, $is:ident| $found:expr;)*) => {
         $(impl ControllerResponse for $response {
-            fn has_error(&self, code: i16) -> bool {
-                let ($message, $is) = (self, |found: i16| found == code);
+            fn is_not_controller(&self) -> bool {
+                let ($message, $is) = (self, |found: i16| found == NOT_CONTROLLER);
                 $found
             }
         })*
