@@ -69,7 +69,6 @@ fn a_broker_that_wakes_takes_no_session_that_it_cannot_keep() {
     frozen.signal(Signal::STOP);
     let [mut given_up, mut waiting] = [(); 2].map(|()| Mqtt::open(frozen.port("mqtt")).unwrap());
     given_up.send(&Connect::persistent("moved").encode());
-    drop(given_up);
     let mut moved = resume(healthy, "moved").subscribed("a", 1);
     until("the broker is fenced", || {
         [2, 3].iter().any(|id| three.broker(*id).printed().contains("it is fenced broker_id=1"))
@@ -85,6 +84,18 @@ fn a_broker_that_wakes_takes_no_session_that_it_cannot_keep() {
     client(healthy).publish("a", "once");
     moved.gets("once");
     returned.gets("once");
+    drop(given_up);
+}
+
+#[test]
+fn a_client_that_reads_nothing_takes_its_session_and_delivers_its_message() {
+    let three = three();
+    let mut reader = client(three.broker(3)).subscribed("a", 1);
+    let _forgotten = resume(three.broker(1), "sensor");
+    let packets =
+        [Connect::persistent("sensor").encode(), Message::new(0, "a", "sent").encode(false), packet(0xE0, &[])];
+    Mqtt::open(three.broker(2).port("mqtt")).unwrap().send(&packets.concat());
+    reader.gets("sent");
 }
 
 const COUNT: usize = 400;

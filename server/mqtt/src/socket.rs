@@ -20,8 +20,6 @@ const ALIAS_BYTES_MAX: usize = 128 << 10;
 const HEAD_BYTES: usize = 66 << 10;
 /// A client that has not logged in cannot use a higher limit for packets.
 const CONNECT_BYTES_MAX: usize = 1 << 20;
-/// The input that is read before CONNACK, to find out whether the stream ends after it.
-const EARLY_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct Socket {
     pub stream: Buffered,
@@ -30,6 +28,8 @@ pub(crate) struct Socket {
     skipped: usize,
     /// Whether the end of the stream was read.
     has_ended: bool,
+    /// Whether CONNECT may have waited through a freeze or an outage of this broker.
+    was_held_up: bool,
     /// The name of the PUBLISH for which the connection ends.
     pub refused_name: Option<Box<str>>,
     reservation: Reservation,
@@ -52,6 +52,7 @@ impl Socket {
             aliases_max: services.config.aliases_max,
             skipped: 0,
             has_ended: false,
+            was_held_up: false,
             refused_name: None,
             stream: Buffered::new(stream),
             services,
@@ -146,6 +147,7 @@ impl Socket {
             {
                 (self.out.packet_bytes_max, self.out.wants_reasons) =
                     (Some(connect.packet_bytes_max), connect.wants_reasons);
+                self.was_held_up = self.services.cluster.broker.may_be_given_up();
                 return Ok(Some(connect));
             }
         }
@@ -175,11 +177,12 @@ impl Socket {
         Poll::Ready(!self.has_ended)
     }
 
-    /// Reads what has arrived, and returns whether the client has closed the connection after that.
-    pub fn has_left(&mut self) -> bool {
+    /// Whether the client may have given its login up. Either the broker has been away since CONNECT was sent, or the client
+    /// has closed the connection without sending anything more.
+    pub fn may_be_abandoned(&mut self) -> bool {
+        self.was_held_up |= self.services.cluster.broker.may_be_given_up();
         let mut context = Context::from_waker(Waker::noop());
-        while self.stream.input.len() < EARLY_BYTES_MAX && self.poll_read(&mut context) == Poll::Ready(true) {}
-        self.has_ended
+        self.was_held_up || self.stream.input.is_empty() && self.poll_read(&mut context) == Poll::Ready(false)
     }
 
     /// Sends the output, or discards it if the stream is broken.

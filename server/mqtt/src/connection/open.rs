@@ -60,7 +60,7 @@ impl<'a> Connection<'a> {
             broker.users.lock().insert(identity.actor.principal.clone());
             Reason::BadLogin.unless(cluster.broker.has_user(identity.actor.user()), "the user was removed")?;
         }
-        claim.acquire(|| socket.has_left()).await?;
+        claim.acquire(|| socket.may_be_abandoned()).await?;
 
         let (stored, now_ms) = (claim.stored(), cluster.now_ms());
         let must_save = stored.is_some() || connect.will.is_some() || connect.session_expiry_s > 0;

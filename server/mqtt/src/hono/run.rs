@@ -71,7 +71,7 @@ impl<'a> DeviceConnection<'a> {
             property::put(&mut properties, id, Value::Number(value));
         }
         let mut claim = broker.sessions.enter(&actor.principal, &connect.client_id).await;
-        claim.acquire(|| socket.has_left()).await?;
+        claim.acquire(|| socket.may_be_abandoned()).await?;
         socket.out.accept_connection(false, &properties)?;
         let ((uncommitted, subscriptions, unconfirmed), silence_max) =
             (Default::default(), Duration::from_millis(u64::from(connect.keep_alive_s) * 1500));

@@ -21,7 +21,7 @@ use crate::{
     signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER},
 };
 
-/// A client that has left waits this long for the end of its previous connection, so that its messages are still written.
+/// A claim that yields first waits this long, because the previous connection may be ending.
 const PREDECESSOR_WAIT: Duration = Duration::from_millis(500);
 /// A claim waits this long for the controller to take this broker back.
 const RETURN_WAIT: Duration = Duration::from_secs(5);
@@ -29,6 +29,7 @@ const CLAIM_ATTEMPTS: u32 = 50;
 
 pub(crate) const TAKEN_OVER_ELSEWHERE: Refusal = Reason::TakenOver.because("another broker has taken over the session");
 pub(crate) const CONTENDED: Refusal = Reason::Unavailable.because("another write of this session has not finished");
+const CONNECTED_ELSEWHERE: Refusal = Reason::Unavailable.because("the session is connected at another broker");
 const NOT_IN_SERVICE: Refusal = Reason::Unavailable.because("the broker is fenced or out of service; try another one");
 
 /// What a claim does about another broker that wants the same session.
@@ -116,10 +117,10 @@ impl Claim {
         self.epoch.is_some() && self.epoch != self.owner().map(|(epoch, _)| epoch)
     }
 
-    /// Takes the session from any other broker, unless the client has left. It may be that broker's client by now.
+    /// Takes the session from any other broker, unless the login is abandoned. Its client may be that broker's by now.
     /// A single broker writes nothing until there is something to store.
-    pub async fn acquire(&mut self, mut has_left: impl FnMut() -> bool + Send) -> Result {
-        self.take_while_in_service(&mut || if has_left() { Rival::Yield } else { Rival::TakeOver }).await
+    pub async fn acquire(&mut self, mut is_abandoned: impl FnMut() -> bool + Send) -> Result {
+        self.take_while_in_service(&mut || if is_abandoned() { Rival::Yield } else { Rival::TakeOver }).await
     }
 
     /// Fails if another running broker has the session, or is the first to claim it.
@@ -173,7 +174,7 @@ impl Claim {
             if rival() == Rival::Yield {
                 self.store.table.refresh().await?;
                 if self.other_owner().is_some() {
-                    return Err(TAKEN_OVER_ELSEWHERE);
+                    return Err(CONNECTED_ELSEWHERE);
                 }
             }
             match self.write_owner(epoch).await? {
