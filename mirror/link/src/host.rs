@@ -162,6 +162,12 @@ pub trait Host: Send + Sync {
         true
     }
 
+    /// Runs an operator's change, and drops it if other brokers take this one's clients. `left` resolves when the client has left.
+    #[doc(hidden)]
+    fn unless_given_up<'a>(&'a self, _left: BoxFuture<'a, ()>, change: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        change
+    }
+
     /// Whether the settings let the mirrors compress what they send.
     fn compresses(&self) -> bool {
         true

@@ -6,18 +6,19 @@ use futures_util::{StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemark_client::{
     Client,
     wire::{
+        CHANGE_GIVEN_UP,
         broker::{BrokerProblem, kind},
         edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
         health::{HealthSource, Loss},
     },
 };
-use tokio::sync::watch;
+use tokio::{io::AsyncReadExt, sync::watch};
 
 use crate::{
     config::LinkConfig,
     core_role::Core,
     edge_role::{Below, Edge},
-    error::{Result, refused},
+    error::{Result, refused, temporary},
     host::{Caller, Host, Incoming, Wire},
     message::{Opened, Request, ServiceRequest, answer, encode},
     mux,
@@ -167,6 +168,13 @@ impl Link {
 
     async fn serve(self: Arc<Self>, mut wire: Wire, client: Option<(OpenStreamRequest, Caller)>) {
         let outcome = match (read_request(&mut wire).await, client) {
+            (Ok(request), Some((permitted, caller))) if permitted.purpose == TO_ALTER => {
+                let mut outcome = Err(temporary(CHANGE_GIVEN_UP));
+                let left = Box::pin(async { drop(wire.read_u8().await) });
+                let change = Box::pin(async { outcome = self.serve_client(request, permitted, caller).await });
+                self.site.host.unless_given_up(left, change).await;
+                outcome
+            }
             (Ok(request), Some((permitted, caller))) => Box::pin(self.serve_client(request, permitted, caller)).await,
             (Ok(request), None) => Box::pin(self.serve_peer(request)).await,
             (Err(error), _) => Err(error),

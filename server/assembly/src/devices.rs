@@ -37,12 +37,10 @@ pub(super) async fn run(
         {
             let (service, actor) = (service.clone(), Actor { principal: principal.as_str().into(), address });
             tasks::spawn(TaskKind::Connection, async move {
-                // A change is completed even if its client has left, but a wait for a response ends.
-                let only_waits = request.resource == "commands";
                 tokio::select! {
                     biased;
+                    () = respond.closed() => {}
                     response = service.manage(actor, request) => drop(respond.send(response)),
-                    () = respond.closed(), if only_waits => {}
                 }
             });
         }

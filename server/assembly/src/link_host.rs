@@ -264,6 +264,10 @@ impl Host for LinkHost {
         self.continues_copies
     }
 
+    fn unless_given_up<'a>(&'a self, left: BoxFuture<'a, ()>, change: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        Box::pin(async { self.probe.state.liveness().unless_given_up(left, change).await.unwrap_or_default() })
+    }
+
     fn compresses(&self) -> bool {
         self.compresses
     }

@@ -91,8 +91,8 @@ impl ControllerRequest {
             }
             tokio::select! {
                 biased;
-                // The connection is about to close, which would not tell the client why.
-                () = &mut impaired, if self.context.connection.listener.is_some() => return self.handle_locally().await,
+                // The connection is about to close, or its caller has given the change up.
+                () = &mut impaired => return self.handle_locally().await,
                 () = controller.role_changed(role) => {}
                 () = sleep(RETRY) => {}
             }

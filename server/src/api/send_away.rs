@@ -4,11 +4,13 @@
 //! all clients, because it may have partitions without another replica, and an operator needs its report.
 
 use kafka_protocol::protocol::Encodable;
+use tokio::sync::oneshot;
 
 use super::{
     context::RequestContext,
     reply::{HandlerAction, Reply},
 };
+use crate::tasks::{self, TaskKind};
 
 impl RequestContext {
     /// Whether this broker leaves its work to the others.
@@ -31,6 +33,20 @@ impl RequestContext {
             return action;
         }
         HandlerAction::Exclusive(Box::pin(async move { Ok(Reply { is_last: true, ..action.reply().await? }) }))
+    }
+
+    /// Completes a change even if its client leaves. Resolves to `None` if this broker has had to give it up.
+    pub(super) fn complete_change<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        change: F,
+    ) -> impl Future<Output = Option<T>> + use<T, F> {
+        let (liveness, (mut respond, response)) = (self.broker.controller.liveness().clone(), oneshot::channel());
+        tasks::spawn(TaskKind::Decision, async move {
+            if let Some(made) = liveness.unless_given_up(respond.closed(), change).await {
+                let _ = respond.send(made);
+            }
+        });
+        async { response.await.ok() }
     }
 
     /// The clients inside the brokers notice the missing controller, and have no listener.

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
 use tidemark::assembly::Settings;
-use tidemark_client::{Client, admin::NewTopic};
+use tidemark_client::{Client, admin::NewTopic, wire::devices::ManageDevicesRequest};
 use tidemark_link::{Change, Invitation, Operator};
 use tidemark_operations::health::ClusterState;
 use tidemark_server::os::random::Random;
@@ -108,6 +108,15 @@ async fn create(client: &Client, topic: &str, partitions: i32) {
         .remove(0)
         .1
         .unwrap();
+}
+
+fn invitation(name: &str) -> Invitation {
+    Invitation { name: name.to_owned(), valid_ms: 86_400_000, adopts: true, ..Invitation::default() }
+}
+
+fn tenant_request(method: &str) -> ManageDevicesRequest {
+    let [method, resource, tenant] = [method, "tenants", "given-up"].map(str::to_owned);
+    ManageDevicesRequest { method, resource, tenant, ..Default::default() }
 }
 
 async fn await_state(client: &Client, holds: impl Fn(&ClusterState) -> bool) -> ClusterState {
@@ -218,9 +227,8 @@ impl Story {
             }
         });
         if has_edge {
-            let invitation =
-                Invitation { name: "site".to_owned(), valid_ms: 86_400_000, adopts: true, ..Invitation::default() };
-            let invite = async |client| Operator(client).change(Change::Invite(invitation)).await.unwrap().token;
+            let invite =
+                async |client| Operator(client).change(Change::Invite(invitation("site"))).await.unwrap().token;
             let token = self.within(SETTLES_WITHIN, home, invite);
             self.world.host(EDGE).settings = Box::new(move || settings(EDGE, 0, false, token.as_deref()));
             self.world.start(EDGE);
@@ -269,16 +277,30 @@ impl Story {
             let attempt = connect(address_of(victim, MQTT_PORT)).await.unwrap();
             (gateways::event_stream(victim).await, gateways::subscribe(victim, "stranded").await, attempt, client)
         });
+        // Each of these requests occupies its connection.
+        let [second, third] = [(); 2].map(|()| self.within(PAUSE_MAX, victim, async |client| client));
         self.pass(Duration::from_millis(self.world.random.between(1500, 2500)));
         fault.cause(&mut self.world, victim, other);
-        let ends = threads::now() + LASTS;
+        // The victim's own retries outlast only a short cut.
+        let is_short = fault == Fault::CutOff && self.world.random.one_in(2);
+        let ends = threads::now() + if is_short { Duration::ZERO } else { LASTS };
         self.within(REPORT_WITHIN, home, async move |client| {
             let command = async {
                 if fault == Fault::CutOff {
                     create(&operator, "asked-at-the-victim", 1).await;
                 }
             };
-            tokio::join!(command, gateways::give_up_login(attempt, "moved"));
+            let given_up = async {
+                if fault == Fault::CutOff {
+                    let (admin, request, link) = (second.admin(), tenant_request("POST"), Operator(third));
+                    let (tenant, edge) = tokio::join!(
+                        admin.manage_devices(&request, PAUSE_MAX),
+                        link.change(Change::Invite(invitation("given-up")))
+                    );
+                    assert!(!tenant.is_ok_and(|response| response.status < 500) && edge.is_err());
+                }
+            };
+            tokio::join!(command, given_up, gateways::give_up_login(attempt, "moved"));
             if let Some(cause) = fault.report(victim, other) {
                 await_state(&client, |state| state.concerns().iter().any(|one| one.message.contains(&cause))).await;
             }
@@ -308,6 +330,11 @@ impl Story {
             await_state(&client, |state| state.concerns().is_empty()).await;
             await_readiness(victim).await;
             sleep(PAUSE_MAX).await;
+            if fault == Fault::CutOff {
+                let tenant = client.admin().manage_devices(&tenant_request("GET"), PAUSE_MAX).await.unwrap();
+                let edge = Operator(client).describe(Some("given-up".to_owned())).await;
+                assert!(tenant.status == 404 && edge.is_err(), "a change that has failed was made later");
+            }
             assert!(gateways::has_session(&mut moved).await, "a login that was given up has taken the session back");
             assert!(gateways::has_session(&mut returned).await, "the victim has accepted a session too early");
         });

@@ -40,12 +40,16 @@ impl Parts {
         let turn = async {
             self.lists[[CLIENTS, TOPICS].iter().position(|list| *list == request.action)?].acquire().await.ok()
         };
-        let _turn = tokio::select! {
-            biased;
-            turn = turn => turn,
-            () = respond.closed() => return,
+        let handling = async {
+            let _turn = turn.await;
+            self.handle(&actor, &request).await
         };
-        let _ = respond.send(match self.handle(&actor, &request).await {
+        let result = tokio::select! {
+            biased;
+            () = respond.closed() => return,
+            result = handling => result,
+        };
+        let _ = respond.send(match result {
             Ok(body) => ManageMqttResponse { body, ..Default::default() },
             Err(refusal) => ManageMqttResponse {
                 error_code: match refusal.reason {

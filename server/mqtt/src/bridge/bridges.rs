@@ -9,6 +9,7 @@ use futures_util::{
 };
 use serde_json::{Value, json};
 use tidemark_jobs::Next;
+use tidemark_record::dedup::Verdict;
 use tidemark_server_gateway::rows_under;
 use tidemark_system::Mutex;
 use tokio::time::{sleep, timeout};
@@ -159,7 +160,11 @@ impl Bridges {
             row = Some(self.broker.services.cluster.seal(block).await?.into());
             table.create().await?;
         }
-        table.put(key, row).await?.await?;
+        // The shared producer would go on retrying after this call is dropped.
+        let id = self.broker.services.cluster.client.environment().random().u64().into();
+        let verdict = table.claim(id, None, vec![(key, row)]).await?;
+        let is_stored = matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(_));
+        Reason::Unavailable.unless(is_stored, "the change may not be stored; repeat the command")?;
         table.refresh().await?;
         self.follow_rows().await;
         Ok(())

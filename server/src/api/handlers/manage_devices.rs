@@ -3,8 +3,10 @@
 
 use std::net::IpAddr;
 
+use futures_util::FutureExt;
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
+    CHANGE_GIVEN_UP,
     devices::{ManageDevicesRequest, ManageDevicesResponse},
     shape::Shape,
 };
@@ -29,7 +31,7 @@ pub struct DeviceRequest {
     pub principal: Principal,
     /// Its address.
     pub address: IpAddr,
-    /// Takes the response.
+    /// Takes the response. The work ends when this closes.
     pub respond: oneshot::Sender<ManageDevicesResponse>,
 }
 
@@ -46,16 +48,27 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageDevicesReq
             version,
         );
     }
-    let (respond, response) = oneshot::channel();
-    if let Some(registry) = context.broker.devices.get() {
-        // Each connection has one such request at most.
-        let _ = registry.send(Box::new(DeviceRequest { request, principal, address, respond }));
-    }
-    HandlerAction::Exclusive(Box::pin(async move {
-        let body = r#"{"error":"the broker is starting or stopping; try again"}"#.into();
-        Reply::encode(
-            &response.await.unwrap_or(ManageDevicesResponse { status: 503, body, ..Default::default() }),
-            version,
-        )
-    }))
+    let failure = |text: &str| {
+        let body = format!(r#"{{"error":"{text}"}}"#).into();
+        ManageDevicesResponse { status: 503, body, ..Default::default() }
+    };
+    // A command for a device ends with its client, because it mostly waits.
+    let is_change = request.method != "GET" && request.resource != "commands";
+    let (broker, (respond, response)) = (context.broker.clone(), oneshot::channel());
+    let asking = async move {
+        if let Some(registry) = broker.devices.get() {
+            // Each connection has one such request at most.
+            let _ = registry.send(Box::new(DeviceRequest { request, principal, address, respond }));
+        } else {
+            drop(respond);
+        }
+        response.await.unwrap_or_else(|_| failure("the broker is starting or stopping; try again"))
+    };
+    let response = match is_change {
+        true => {
+            context.complete_change(asking).map(move |made| made.unwrap_or_else(|| failure(CHANGE_GIVEN_UP))).boxed()
+        }
+        false => asking.boxed(),
+    };
+    HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&response.await, version) }))
 }

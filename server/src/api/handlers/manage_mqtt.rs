@@ -2,9 +2,14 @@
 
 use std::net::IpAddr;
 
+use futures_util::FutureExt;
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    mqtt::{BRIDGES, CLIENTS, ManageMqttRequest, ManageMqttResponse, NO_PORT, RETAINED, SITE, TOPICS},
+    CHANGE_GIVEN_UP,
+    mqtt::{
+        ADD_BRIDGE, BRIDGES, CLIENTS, DELETE_SESSION, ManageMqttRequest, ManageMqttResponse, NO_PORT, REMOVE_BRIDGE,
+        RETAINED, SITE, TOPICS,
+    },
     shape::Shape,
 };
 use tokio::sync::oneshot;
@@ -29,7 +34,7 @@ pub struct MqttRequest {
     pub principal: Principal,
     /// Its address.
     pub address: IpAddr,
-    /// Takes the response.
+    /// Takes the response. The work ends when this closes.
     pub respond: oneshot::Sender<ManageMqttResponse>,
 }
 
@@ -47,18 +52,32 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageMqttReques
         error_message: message.map(str::to_owned),
         ..Default::default()
     };
-    let (respond, response) = oneshot::channel();
-    match (allowed, context.broker.mqtt.get()) {
-        (Err(error), _) => _ = respond.send(failure(error.code(), None)),
-        (_, None) => _ = respond.send(failure(NO_PORT, Some("the broker has no port for MQTT; start it with --mqtt"))),
+    let unavailable = move |text| failure(ResponseError::BrokerNotAvailable.code(), Some(text));
+    let mqtt = match (allowed, context.broker.mqtt.get()) {
+        (Err(error), _) => Err(failure(error.code(), None)),
+        (_, None) => Err(failure(NO_PORT, Some("the broker has no port for MQTT; start it with --mqtt"))),
         _ if context.broker.controller.liveness().own().is_out_of_service => {
-            _ = respond.send(failure(ResponseError::BrokerNotAvailable.code(), Some("the broker is out of service")));
+            Err(unavailable("the broker is out of service"))
         }
+        (_, Some(mqtt)) => Ok(mqtt.clone()),
+    };
+    let mqtt = match mqtt {
+        Ok(mqtt) => mqtt,
+        Err(refusal) => return HandlerAction::ready(&refusal, version),
+    };
+    let is_change = [ADD_BRIDGE, REMOVE_BRIDGE, DELETE_SESSION].contains(&request.action);
+    let asking = async move {
+        let (respond, response) = oneshot::channel();
         // Each connection has one such request at most.
-        (_, Some(mqtt)) => _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond })),
-    }
-    HandlerAction::Exclusive(Box::pin(async move {
-        let stopping = |_| failure(ResponseError::BrokerNotAvailable.code(), Some("the broker is stopping"));
-        Reply::encode(&response.await.unwrap_or_else(stopping), version)
-    }))
+        let _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond }));
+        response.await.unwrap_or_else(|_| unavailable("the broker is stopping"))
+    };
+    let response = match is_change {
+        true => context
+            .complete_change(asking)
+            .map(move |made| made.unwrap_or_else(|| unavailable(CHANGE_GIVEN_UP)))
+            .boxed(),
+        false => asking.boxed(),
+    };
+    HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&response.await, version) }))
 }

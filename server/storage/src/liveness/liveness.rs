@@ -1,11 +1,18 @@
 //! Publishes the view, and lets the parts of a broker wait for its changes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use tidemark_system::Mutex;
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
 
 use super::view::{Peer, Route, Standing, View};
+
+/// A change waits this long for a broker that has just returned.
+const DOUBT_WAIT: Duration = Duration::from_secs(5);
+const DOUBT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A handle to the current view. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -40,6 +47,38 @@ impl Liveness {
         let view = self.view();
         let is_old = self.confirmed_until.lock().is_some_and(|until| until < Instant::now());
         view.is_given_up || is_old && view.peers.values().any(Peer::is_connected)
+    }
+
+    /// Makes a change for a client, and drops it when this broker is impaired or given up. The client then repeats it at
+    /// another broker, and this one must not finish it after the fault. `left` resolves when the client has left, which
+    /// counts only while the request may have waited through a freeze.
+    pub async fn unless_given_up<T>(
+        &self,
+        left: impl Future<Output = ()>,
+        change: impl Future<Output = T>,
+    ) -> Option<T> {
+        let doubt = timeout(DOUBT_WAIT, async {
+            while self.may_be_given_up() {
+                sleep(DOUBT_POLL_INTERVAL).await;
+            }
+        });
+        let guarded = async {
+            tokio::select! {
+                biased;
+                _ = doubt => {}
+                () = left => return None,
+            }
+            tokio::select! {
+                biased;
+                () = self.until(|view| view.is_given_up) => None,
+                made = change => Some(made),
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.until(|view| view.own.impairment.is_some()) => None,
+            made = guarded => made,
+        }
     }
 
     /// Takes note that the view has another broker's recent report.
