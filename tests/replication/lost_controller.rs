@@ -1,5 +1,7 @@
 //! The controller stops or freezes. A frozen one closes no connection, like one whose machine has lost its power.
 
+use std::{io::Write, net::TcpStream};
+
 use harness::{
     requests::{create_request, metadata_request},
     wait::until,
@@ -60,6 +62,20 @@ fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
     frozen.signal(Signal::CONT);
     let created = created.join().unwrap();
     assert_eq!(created.error_code, 0, "{created:?}");
+}
+
+#[test]
+fn it_runs_no_http_change_that_has_waited_through_its_freeze() {
+    let three = ThreeBrokers::start_with(|_, options| options.http());
+    let frozen = three.broker(three.controller());
+    let other = three.broker(freeze_controller(&three) % 3 + 1);
+    let mut waiting = TcpStream::connect(frozen.port("http")).unwrap();
+    waiting.write_all(b"POST /v1/tenants/late HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
+    until("the frozen broker is fenced", || (1..=3).any(|id| three.broker(id).printed().contains("it is fenced")));
+    frozen.signal(Signal::CONT);
+    let response = std::io::read_to_string(waiting).unwrap();
+    assert!(response.starts_with("HTTP/1.0 503") && response.contains("may be old"), "{response}");
+    assert!(!cli(other, "tenant list").success().contains("late"));
 }
 
 #[test]

@@ -45,6 +45,14 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         check_service(&bridge, segments.find(|(name, _)| *name == "{topic}").map(|(_, topic)| topic))?;
     }
     let traffic = traffic(&head.method, path);
+    if let Some(probe) =
+        bridge.probe.as_ref().filter(|_| traffic == Traffic::Other && may_overwrite(&head.method, path))
+        && probe.is_given_up().await
+    {
+        let detail =
+            "the broker is or has just been unreachable, so this request may be old; nothing was changed, so repeat it";
+        return Err(Problem::new(Kind::BrokerUnavailable, detail).closing());
+    }
     check_quota(&bridge, traffic)?;
     let may_log_in = !head.headers.contains_key(AUTHORIZATION)
         && &*bridge.session.principal == ANONYMOUS
@@ -72,6 +80,11 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
 pub(crate) fn check_service(bridge: &Bridge, topic: Option<&str>) -> Result<(), Problem> {
     let outage = bridge.probe.as_ref().and_then(|probe| probe.outage(topic));
     outage.map_or(Ok(()), |cause| Err(Problem::new(Kind::BrokerUnavailable, cause).closing()))
+}
+
+/// Whether a request that has waited through a freeze could undo a newer one. Receipts and consumer instances expire instead.
+fn may_overwrite(method: &Method, path: &str) -> bool {
+    !method.is_safe() && !path.starts_with("/consumers/") && !path.contains("/queues/")
 }
 
 fn check_quota(bridge: &Bridge, traffic: Traffic) -> Result<(), Problem> {

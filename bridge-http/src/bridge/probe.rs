@@ -22,6 +22,12 @@ pub trait BrokerProbe: Send + Sync {
         Box::pin(std::future::pending())
     }
 
+    /// Resolves to whether the broker is given up. Right after a freeze, this waits until the broker knows.
+    #[doc(hidden)]
+    fn is_given_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// Resolves when the broker next goes out of service.
     #[doc(hidden)]
     fn next_outage(&self) -> BoxFuture<'static, ()> {

@@ -113,6 +113,16 @@ impl BrokerProbe for Probe {
         Box::pin(self.state.liveness().until_next(|view| view.is_given_up))
     }
 
+    fn is_given_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            let (liveness, began) = (self.state.liveness(), Instant::now());
+            while liveness.may_be_given_up() && !liveness.view().is_given_up && began.elapsed() < ANSWER_WITHIN {
+                tokio::time::sleep(ANSWER_WITHIN / 50).await;
+            }
+            liveness.view().is_given_up
+        })
+    }
+
     fn next_outage(&self) -> BoxFuture<'static, ()> {
         Box::pin(self.state.liveness().until_next(|view| view.own.is_out_of_service))
     }
