@@ -279,8 +279,13 @@ impl RaftGroup {
         };
         let _ = timeout(pause.min(self.timing.session_interval()), changes.wait_until(is_elected)).await;
         // A pre-vote that has succeeded takes longer on a busy broker, and another one would only disturb its election.
-        if metrics(&raft).current_term > term {
-            let _ = timeout(self.timing.lease(), changes.wait_until(is_elected)).await;
+        if metrics(&raft).current_term > term
+            && timeout(self.timing.lease(), changes.wait_until(is_elected)).await.is_err()
+            && matches!(self.next(replica), Next::WaitUntil(_))
+        {
+            // After a split vote, the members try in turn. Their random timeouts would often collide again.
+            let wait = Duration::from_millis(self.timing.election_ms_min) + self.turn(replica, -1);
+            self.standing.lock().campaign_at = Instant::now() + wait + self.jitter(PAUSE_MIN);
         }
         None
     }
