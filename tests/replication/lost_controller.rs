@@ -66,12 +66,25 @@ fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
 
 #[test]
 fn it_runs_no_http_change_that_has_waited_through_its_freeze() {
+    refuses_a_change_after_a_freeze_until("it is fenced");
+}
+
+#[test]
+fn the_shortest_freeze_that_the_others_notice_is_enough_for_that() {
+    refuses_a_change_after_a_freeze_until("a broker has stopped answering");
+}
+
+/// The freeze ends when another broker has logged `line`.
+fn refuses_a_change_after_a_freeze_until(line: &str) {
     let three = ThreeBrokers::start_with(|_, options| options.http());
-    let frozen = three.broker(three.controller());
+    until("the cluster is whole", || cli(three.broker(1), "cluster status --check").code == Some(0));
+    cli(three.broker(1), "tenant add early").success();
+    let count = || (1..=3).map(|id| three.broker(id).printed().matches(line).count()).sum::<usize>();
+    let (frozen, before) = (three.broker(three.controller()), count());
     let other = three.broker(freeze_controller(&three) % 3 + 1);
     let mut waiting = TcpStream::connect(frozen.port("http")).unwrap();
     waiting.write_all(b"POST /v1/tenants/late HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
-    until("the frozen broker is fenced", || (1..=3).any(|id| three.broker(id).printed().contains("it is fenced")));
+    until(line, || count() > before);
     frozen.signal(Signal::CONT);
     let response = std::io::read_to_string(waiting).unwrap();
     assert!(response.starts_with("HTTP/1.0 503") && response.contains("may be old"), "{response}");

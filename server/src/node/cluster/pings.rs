@@ -134,7 +134,8 @@ impl Pings {
             self.transport.call(id, Lane::Ping, Kind::Ping as u8, vec![ping], self.lease * PING_LEASES).await;
         if let Some(response) = response.ok().and_then(|body| Ping::decode(&body)) {
             self.tell(|judge| judge.take_response(id, response, sent, Instant::now()));
-            self.transport.liveness().confirm(sent + self.lease * PING_LEASES);
+            let patience = self.judge.lock().patience();
+            self.transport.liveness().confirm(sent + patience);
         }
     }
 
