@@ -114,13 +114,7 @@ impl BrokerProbe for Probe {
     }
 
     fn is_given_up(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async {
-            let (liveness, began) = (self.state.liveness(), Instant::now());
-            while liveness.may_be_given_up() && !liveness.view().is_given_up && began.elapsed() < ANSWER_WITHIN {
-                tokio::time::sleep(ANSWER_WITHIN / 50).await;
-            }
-            liveness.view().is_given_up
-        })
+        Box::pin(self.state.liveness().is_given_up())
     }
 
     fn next_outage(&self) -> BoxFuture<'static, ()> {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 use super::view::{Peer, Route, Standing, View};
@@ -49,6 +49,20 @@ impl Liveness {
         view.is_given_up || is_old && view.peers.values().any(Peer::is_connected)
     }
 
+    /// Whether this broker is given up. Right after a freeze, this waits until the view knows.
+    pub async fn is_given_up(&self) -> bool {
+        self.await_certainty(|view| view.is_given_up).await;
+        self.view().is_given_up
+    }
+
+    /// Waits for a few seconds at most until this broker is certainly not given up, or `suffices` holds.
+    async fn await_certainty(&self, suffices: impl Fn(&View) -> bool) {
+        let began = Instant::now();
+        while self.may_be_given_up() && !suffices(&self.view()) && began.elapsed() < DOUBT_WAIT {
+            sleep(DOUBT_POLL_INTERVAL).await;
+        }
+    }
+
     /// Makes a change for a client, and drops it when this broker is impaired or given up. The client then repeats it at
     /// another broker, and this one must not finish it after the fault. `left` resolves when the client has left, which
     /// counts only while the request may have waited through a freeze.
@@ -57,15 +71,10 @@ impl Liveness {
         left: impl Future<Output = ()>,
         change: impl Future<Output = T>,
     ) -> Option<T> {
-        let doubt = timeout(DOUBT_WAIT, async {
-            while self.may_be_given_up() {
-                sleep(DOUBT_POLL_INTERVAL).await;
-            }
-        });
         let guarded = async {
             tokio::select! {
                 biased;
-                _ = doubt => {}
+                () = self.await_certainty(|_| false) => {}
                 () = left => return None,
             }
             tokio::select! {
@@ -81,7 +90,7 @@ impl Liveness {
         }
     }
 
-    /// Takes note that the view has another broker's recent report.
+    /// Takes note that the view has a report of another broker, which cannot miss this one before `until`.
     pub fn confirm(&self, until: Instant) {
         let mut known = self.confirmed_until.lock();
         *known = known.max(Some(until));
