@@ -64,8 +64,8 @@ pub use splice::splice;
 
 /// What a broker says about a change that it has dropped.
 #[doc(hidden)]
-pub const CHANGE_GIVEN_UP: &str = "the broker is cut off or has a bad disk, so it has given the change up, perhaps after a \
-                                   part of it; repeat the command, which then asks another broker";
+pub const CHANGE_GIVEN_UP: &str = "the broker is impaired or has just been unreachable, so it has given the change up, \
+                                   perhaps after a part of it; repeat the command, and see `tidemark cluster status` for the cause";
 
 /// What a broker says about a token that may be right. Commands give other advice for it than for a wrong one.
 #[doc(hidden)]

@@ -3,20 +3,15 @@
 
 use std::net::IpAddr;
 
-use futures_util::FutureExt;
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    CHANGE_GIVEN_UP,
     devices::{ManageDevicesRequest, ManageDevicesResponse},
     shape::Shape,
 };
 use tokio::sync::oneshot;
 
 use crate::{
-    api::{
-        context::RequestContext,
-        reply::{HandlerAction, Reply},
-    },
+    api::{context::RequestContext, reply::HandlerAction},
     auth::Principal,
 };
 
@@ -64,11 +59,5 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageDevicesReq
         }
         response.await.unwrap_or_else(|_| failure("the broker is starting or stopping; try again"))
     };
-    let response = match is_change {
-        true => {
-            context.complete_change(asking).map(move |made| made.unwrap_or_else(|| failure(CHANGE_GIVEN_UP))).boxed()
-        }
-        false => asking.boxed(),
-    };
-    HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&response.await, version) }))
+    context.respond_after(is_change, asking, failure)
 }

@@ -2,10 +2,8 @@
 
 use std::net::IpAddr;
 
-use futures_util::FutureExt;
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    CHANGE_GIVEN_UP,
     mqtt::{
         ADD_BRIDGE, BRIDGES, CLIENTS, DELETE_SESSION, ManageMqttRequest, ManageMqttResponse, NO_PORT, REMOVE_BRIDGE,
         RETAINED, SITE, TOPICS,
@@ -15,10 +13,7 @@ use tidemark_wire::{
 use tokio::sync::oneshot;
 
 use crate::{
-    api::{
-        context::RequestContext,
-        reply::{HandlerAction, Reply},
-    },
+    api::{context::RequestContext, reply::HandlerAction},
     auth::{LinkRole, Principal},
     metadata::Operation,
 };
@@ -72,12 +67,5 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageMqttReques
         let _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond }));
         response.await.unwrap_or_else(|_| unavailable("the broker is stopping"))
     };
-    let response = match is_change {
-        true => context
-            .complete_change(asking)
-            .map(move |made| made.unwrap_or_else(|| unavailable(CHANGE_GIVEN_UP)))
-            .boxed(),
-        false => asking.boxed(),
-    };
-    HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&response.await, version) }))
+    context.respond_after(is_change, asking, unavailable)
 }
