@@ -12,6 +12,7 @@ use tidemark_system::Mutex;
 
 use super::{log::ProposeFuture, *};
 use crate::{
+    liveness::{self, Impairment, Peer, Standing},
     metadata::{Image, MetadataRecord, topic_config::BrokerDefaults},
     os::random::Random,
 };
@@ -97,6 +98,19 @@ async fn topics_are_created_and_replay_gives_the_same_image() {
     let mut replayed = Image::default();
     memory.0.lock().iter().for_each(|record| replayed.apply(record));
     assert_eq!(&replayed, &*controller.image());
+}
+
+#[tokio::test]
+async fn brokers_that_have_missed_a_frozen_controller_still_get_leaderships() {
+    let (controller, _) = controller().await;
+    let missing = Peer { misses_us: true, ..Peer::default() };
+    let impaired =
+        Peer { standing: Some(Standing { impairment: Some(Impairment::Disk), is_out_of_service: false }), ..missing };
+    for (is_given_up, leaving) in [(true, vec![3]), (false, vec![2, 3])] {
+        let peers = [(2, missing), (3, impaired)].into();
+        controller.liveness().publish(liveness::View { is_given_up, peers, ..Default::default() });
+        assert_eq!(Vec::from_iter(controller.leaving()), leaving);
+    }
 }
 
 #[tokio::test]
