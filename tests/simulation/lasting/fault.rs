@@ -9,7 +9,7 @@ use crate::{
     world::World,
 };
 
-/// A fault lasts at least this long, which is longer than any client may wait.
+/// This is longer than any client may wait.
 pub const LASTS: Duration = Duration::from_secs(33);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub enum Fault {
     HalfLink,
     /// The victim reaches its clients, but no broker.
     CutOff,
+    /// The same ends as soon as it has been reported, so the victim's own retries outlast it.
+    ShortCutOff,
     /// Nothing enters or leaves its machine, which is how a frozen broker looks to all others.
     Silent,
     /// Its port for brokers drops the input.
@@ -33,7 +35,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Link,
         Self::CutOff,
         Self::Silent,
@@ -42,6 +44,7 @@ impl Fault {
         Self::Deaf,
         Self::SlowDisks,
         Self::SlowDisk,
+        Self::ShortCutOff,
         Self::HalfLink,
     ];
 
@@ -55,7 +58,7 @@ impl Fault {
         match self {
             Self::Link => hold(other),
             Self::HalfLink => world.sim.partition_oneway(host_of(victim), host_of(other)),
-            Self::CutOff => world.plan.core().into_iter().filter(|id| *id != victim).for_each(hold),
+            Self::CutOff | Self::ShortCutOff => world.plan.core().into_iter().filter(|id| *id != victim).for_each(hold),
             Self::Silent => world.others(victim).for_each(hold),
             Self::Deaf => DEAF_BROKER.store(victim, SeqCst),
             Self::HangingDisk => slow_down(victim, LASTS),
@@ -89,12 +92,24 @@ impl Fault {
             Self::Link | Self::HalfLink => {
                 format!("the link between the brokers {} and {} is cut", victim.min(other), victim.max(other))
             }
-            Self::CutOff | Self::Silent => format!("broker {victim} cannot be reached by the other brokers"),
+            Self::CutOff | Self::ShortCutOff | Self::Silent => {
+                format!("broker {victim} cannot be reached by the other brokers")
+            }
             Self::Deaf => format!("broker {victim} runs, but the other brokers cannot reach its port"),
             Self::HangingDisk | Self::SlowDisk => format!("broker {victim}: the disk of"),
             Self::Gone => format!("127.0.0.{victim}:9092 is down"),
             Self::SlowDisks => return None,
         })
+    }
+
+    /// Returns the least time for which the fault stays.
+    pub fn lasts(self) -> Duration {
+        if self == Self::ShortCutOff { Duration::ZERO } else { LASTS }
+    }
+
+    /// Whether the victim reaches its clients, but no broker.
+    pub fn cuts_off(self) -> bool {
+        matches!(self, Self::CutOff | Self::ShortCutOff)
     }
 
     /// Whether the victim can go on as before.

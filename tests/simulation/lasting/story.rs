@@ -281,17 +281,15 @@ impl Story {
         let [second, third] = [(); 2].map(|()| self.within(PAUSE_MAX, victim, async |client| client));
         self.pass(Duration::from_millis(self.world.random.between(1500, 2500)));
         fault.cause(&mut self.world, victim, other);
-        // The victim's own retries outlast only a short cut.
-        let is_short = fault == Fault::CutOff && self.world.random.one_in(2);
-        let ends = threads::now() + if is_short { Duration::ZERO } else { LASTS };
+        let ends = threads::now() + fault.lasts();
         self.within(REPORT_WITHIN, home, async move |client| {
             let command = async {
-                if fault == Fault::CutOff {
+                if fault.cuts_off() {
                     create(&operator, "asked-at-the-victim", 1).await;
                 }
             };
             let given_up = async {
-                if fault == Fault::CutOff {
+                if fault.cuts_off() {
                     let (admin, request, link) = (second.admin(), tenant_request("POST"), Operator(third));
                     let (tenant, edge) = tokio::join!(
                         admin.manage_devices(&request, PAUSE_MAX),
@@ -330,7 +328,7 @@ impl Story {
             await_state(&client, |state| state.concerns().is_empty()).await;
             await_readiness(victim).await;
             sleep(PAUSE_MAX).await;
-            if fault == Fault::CutOff {
+            if fault.cuts_off() {
                 let tenant = client.admin().manage_devices(&tenant_request("GET"), PAUSE_MAX).await.unwrap();
                 let edge = Operator(client).describe(Some("given-up".to_owned())).await;
                 assert!(tenant.status == 404 && edge.is_err(), "a change that has failed was made later");
