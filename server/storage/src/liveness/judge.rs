@@ -89,11 +89,6 @@ impl Judge {
         self.lease / 4
     }
 
-    /// How long a broker may fail to answer before the others miss it.
-    pub fn patience(&self) -> Duration {
-        self.lease + self.load()
-    }
-
     /// Lets the time advance.
     pub fn tick(&mut self, facts: Facts, now: Instant) {
         let is_first = self.contacts.is_empty();
@@ -192,7 +187,8 @@ impl Judge {
 
     /// Draws the conclusions.
     pub fn judge(&mut self) -> View {
-        let times = Times { now: self.now, lease: self.lease, patience: self.patience() };
+        let load = self.pause_of_majority() * 3;
+        let times = Times { now: self.now, lease: self.lease, patience: self.lease + load };
         let poor = self.contacts.iter().filter(|(_, contact)| contact.quality.is_poor());
         let bypasses: BTreeMap<_, _> = poor.filter_map(|(id, _)| Some((*id, self.bypass_to(*id)?))).collect();
         for (id, contact) in &mut self.contacts {
@@ -203,7 +199,7 @@ impl Judge {
         let disks = others.chain([(self.own.standing, self.facts.disk)]);
         let disk = disks.filter(|(standing, _)| standing.impairment.is_none()).map(|(_, disk)| disk).max();
         // Whole leases keep the view from changing with every ping.
-        let leases = (self.load() + disk.unwrap_or_default() * SYNCS_PER_ELECTION).div_duration_f32(self.lease) as u32;
+        let leases = (load + disk.unwrap_or_default() * SYNCS_PER_ELECTION).div_duration_f32(self.lease) as u32;
         let peers = self.contacts.iter().map(|(id, contact)| (*id, contact.peer)).collect();
         View {
             own: self.own.standing,
@@ -227,11 +223,11 @@ impl Judge {
         self.contacts.values().filter_map(Contact::report)
     }
 
-    /// Returns the time that all limits gain because most brokers are held up. The pauses of a single one are its own fault.
-    fn load(&self) -> Duration {
+    /// Returns for how long most of the brokers have been held up. The pauses of a single broker are its own fault.
+    fn pause_of_majority(&self) -> Duration {
         let mut pauses: Vec<_> = self.reports().map(|report| report.pause).chain([self.pauses.get()]).collect();
         pauses.sort_unstable();
-        pauses[(pauses.len() - 1) / 2] * 3
+        pauses[(pauses.len() - 1) / 2]
     }
 }
 

@@ -147,7 +147,8 @@ impl Writer {
     }
 
     fn partition_tags(&mut self, partition: &PartitionResult) {
-        let (diverging, leader) = (partition.diverging_epoch, partition.leader);
+        // Kafka omits a tag with default values. librdkafka reads uninitialised memory if the tag names no leader.
+        let (diverging, leader) = (partition.diverging_epoch, partition.leader.filter(|leader| leader.id.0 >= 0));
         self.varint(usize::from(diverging.is_some()) + usize::from(leader.is_some()));
         if let Some((epoch, end_offset)) = diverging {
             self.bytes.put_slice(&[0, 13]);

@@ -40,7 +40,8 @@ fn reported() -> impl Strategy<Value = ReportedState> {
     ]));
     let aborted = prop::option::of(prop::collection::vec(any::<(i64, i64)>(), 0..3));
     let records = prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..3);
-    let tags = (prop::option::of(any::<(i32, i64)>()), prop::option::of(any::<(i32, i32)>()));
+    let leader = prop_oneof![Just((-1, -1)), (0..i32::MAX, any::<i32>())];
+    let tags = (prop::option::of(any::<(i32, i64)>()), prop::option::of(leader));
     let place = (0..3_u8, any::<i32>(), prop::option::of(0..9_i32));
     (place, errors, any::<[i64; 3]>(), aborted, tags, records).prop_map(
         |((topic, partition, preferred), error, offsets, aborted, (diverging, leader), records)| ReportedState {
