@@ -62,7 +62,11 @@ impl ClusterState {
         }
         let lags = |one: &PartitionState| one.is_under_replicated() && !one.is_stuck();
         if let Some(names) = self.names_of(PartitionState::is_stuck) {
-            add(true, "offline", format!("clients cannot write to {names}; start the missing brokers"));
+            let next = match self.brokers.iter().all(|one| one.is_reached && !one.is_fenced) {
+                true => "all brokers run, so check again when an election has had a few seconds",
+                false => "start the missing brokers",
+            };
+            add(true, "offline", format!("clients cannot write to {names}; {next}"));
         }
         if let Some(names) = self.names_of(lags) {
             add(false, "under-replicated", format!("a replica is not in sync in {names}; stop no further broker"));
