@@ -66,16 +66,16 @@ fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
 
 #[test]
 fn it_runs_no_http_change_that_has_waited_through_its_freeze() {
-    refuses_a_change_after_a_freeze_until("it is fenced");
+    refuses_a_change_after_a_freeze_until("it is fenced", 1);
 }
 
 #[test]
 fn the_shortest_freeze_that_the_others_notice_is_enough_for_that() {
-    refuses_a_change_after_a_freeze_until("a broker has stopped answering");
+    refuses_a_change_after_a_freeze_until("a broker has stopped answering", 2);
 }
 
-/// The freeze ends when another broker has logged `line`.
-fn refuses_a_change_after_a_freeze_until(line: &str) {
+/// The freeze ends when the other brokers have logged `line` so many `times`.
+fn refuses_a_change_after_a_freeze_until(line: &str, times: usize) {
     let three = ThreeBrokers::start_with(|_, options| options.http());
     until("the cluster is whole", || cli(three.broker(1), "cluster status --check").code == Some(0));
     cli(three.broker(1), "tenant add early").success();
@@ -84,7 +84,7 @@ fn refuses_a_change_after_a_freeze_until(line: &str) {
     let other = three.broker(freeze_controller(&three) % 3 + 1);
     let mut waiting = TcpStream::connect(frozen.port("http")).unwrap();
     waiting.write_all(b"POST /v1/tenants/late HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
-    until(line, || count() > before);
+    until(line, || count() >= before + times);
     frozen.signal(Signal::CONT);
     let response = std::io::read_to_string(waiting).unwrap();
     assert!(response.starts_with("HTTP/1.0 503") && response.contains("may be old"), "{response}");

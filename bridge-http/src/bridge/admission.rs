@@ -34,6 +34,11 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     handler: impl FnOnce(Request, Bridge) -> F,
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
+    let traffic = traffic(&head.method, path);
+    // The login may take longer than the doubt lasts.
+    let may_be_old = traffic == Traffic::Other
+        && may_overwrite(&head.method, path)
+        && bridge.probe.as_ref().is_some_and(|probe| probe.may_be_given_up());
     let (bridge, expires_ms) = authenticate(bridge, &head).await?;
     let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: bridge.session.client.environment().clone() });
     if let Some(expiry) = expiry.clone() {
@@ -44,11 +49,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         let mut segments = path.split('/').zip(head.uri.path().split('/'));
         check_service(&bridge, segments.find(|(name, _)| *name == "{topic}").map(|(_, topic)| topic))?;
     }
-    let traffic = traffic(&head.method, path);
-    if let Some(probe) =
-        bridge.probe.as_ref().filter(|_| traffic == Traffic::Other && may_overwrite(&head.method, path))
-        && probe.is_given_up().await
-    {
+    if may_be_old {
         let detail =
             "the broker is or has just been unreachable, so this request may be old; nothing was changed, so repeat it";
         return Err(Problem::new(Kind::BrokerUnavailable, detail).closing());

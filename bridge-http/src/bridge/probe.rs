@@ -22,10 +22,10 @@ pub trait BrokerProbe: Send + Sync {
         Box::pin(std::future::pending())
     }
 
-    /// Resolves to whether the broker is given up. Right after a freeze, this waits until the broker knows.
+    /// Whether the broker's clients may have gone to others, such as right after a freeze.
     #[doc(hidden)]
-    fn is_given_up(&self) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(false))
+    fn may_be_given_up(&self) -> bool {
+        false
     }
 
     /// Resolves when the broker next goes out of service.

@@ -72,6 +72,7 @@ impl Pings {
         let mut examined = BTreeMap::new();
         loop {
             let mut next_tick = std::pin::pin!(sleep(interval));
+            self.transport.liveness().note_running(self.lease);
             self.tick(&image, &storage);
             let view = self.transport.liveness().view();
             responses.extend(view.peers.keys().map(|id| self.ping(*id)));
@@ -134,8 +135,6 @@ impl Pings {
             self.transport.call(id, Lane::Ping, Kind::Ping as u8, vec![ping], self.lease * PING_LEASES).await;
         if let Some(response) = response.ok().and_then(|body| Ping::decode(&body)) {
             self.tell(|judge| judge.take_response(id, response, sent, Instant::now()));
-            let patience = self.judge.lock().patience();
-            self.transport.liveness().confirm(sent + patience);
         }
     }
 

@@ -1,11 +1,11 @@
 //! Publishes the view, and lets the parts of a broker wait for its changes.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use tidemark_system::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use super::view::{Peer, Route, Standing, View};
@@ -18,7 +18,8 @@ const DOUBT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone, Default)]
 pub struct Liveness {
     views: watch::Sender<Arc<View>>,
-    confirmed_until: Arc<Mutex<Option<Instant>>>,
+    /// The time in which no request can have waited through a pause of this process.
+    steady: Arc<Mutex<Option<Range<Instant>>>>,
 }
 
 impl Liveness {
@@ -42,25 +43,12 @@ impl Liveness {
         self.views.subscribe()
     }
 
-    /// Whether this broker's clients may have gone to others. Right after a freeze, the view does not know that yet.
+    /// Whether this broker's clients may have gone to others. After a pause of this process they may have done so even if no
+    /// broker has missed it, and their old requests are read before any news.
     pub fn may_be_given_up(&self) -> bool {
-        let view = self.view();
-        let is_old = self.confirmed_until.lock().is_some_and(|until| until < Instant::now());
-        view.is_given_up || is_old && view.peers.values().any(Peer::is_connected)
-    }
-
-    /// Whether this broker is given up. Right after a freeze, this waits until the view knows.
-    pub async fn is_given_up(&self) -> bool {
-        self.await_certainty(|view| view.is_given_up).await;
-        self.view().is_given_up
-    }
-
-    /// Waits for a few seconds at most until this broker is certainly not given up, or `suffices` holds.
-    async fn await_certainty(&self, suffices: impl Fn(&View) -> bool) {
-        let began = Instant::now();
-        while self.may_be_given_up() && !suffices(&self.view()) && began.elapsed() < DOUBT_WAIT {
-            sleep(DOUBT_POLL_INTERVAL).await;
-        }
+        let is_steady = self.steady.lock().as_ref().is_none_or(|steady| steady.contains(&Instant::now()));
+        let view = self.views.borrow();
+        view.is_given_up || !is_steady && view.is_active()
     }
 
     /// Makes a change for a client, and drops it when this broker is impaired or given up. The client then repeats it at
@@ -71,10 +59,15 @@ impl Liveness {
         left: impl Future<Output = ()>,
         change: impl Future<Output = T>,
     ) -> Option<T> {
+        let doubt = timeout(DOUBT_WAIT, async {
+            while self.may_be_given_up() {
+                sleep(DOUBT_POLL_INTERVAL).await;
+            }
+        });
         let guarded = async {
             tokio::select! {
                 biased;
-                () = self.await_certainty(|_| false) => {}
+                _ = doubt => {}
                 () = left => return None,
             }
             tokio::select! {
@@ -90,10 +83,11 @@ impl Liveness {
         }
     }
 
-    /// Takes note that the view has a report of another broker, which cannot miss this one before `until`.
-    pub fn confirm(&self, until: Instant) {
-        let mut known = self.confirmed_until.lock();
-        *known = known.max(Some(until));
+    /// Takes note that this process runs. If that was last noted over a lease ago, it has paused, and is in doubt for a lease.
+    pub fn note_running(&self, lease: Duration) {
+        let (now, mut steady) = (Instant::now(), self.steady.lock());
+        let since = steady.take().map_or(now, |known| if now < known.end { known.start } else { now + lease });
+        *steady = Some(since..now + lease);
     }
 
     /// Replaces the view.
@@ -140,6 +134,25 @@ impl Liveness {
                 () = broken => {}
                 () = impaired => {}
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEASE: Duration = Duration::from_secs(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_is_in_doubt_at_once_and_for_a_lease_though_nobody_has_missed_it() {
+        let liveness = Liveness::default();
+        liveness.publish(View { peers: [(2, Peer::default())].into(), ..View::default() });
+        for (gap_ms, is_in_doubt) in [(0, false), (900, false), (1100, true), (900, true), (200, false)] {
+            sleep(Duration::from_millis(gap_ms)).await;
+            assert_eq!(liveness.may_be_given_up(), is_in_doubt);
+            liveness.note_running(LEASE);
+            assert_eq!(liveness.may_be_given_up(), is_in_doubt);
         }
     }
 }
