@@ -1,10 +1,13 @@
 //! The controller stops or freezes. A frozen one closes no connection, like one whose machine has lost its power.
 
-use std::{io::Write, net::TcpStream};
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::TcpStream,
+};
 
 use harness::{
     requests::{create_request, metadata_request},
-    wait::until,
+    wait::{TIMEOUT, until},
 };
 use kafka_protocol::messages::{BrokerId, create_topics_request::CreatableReplicaAssignment};
 use rustix::process::Signal;
@@ -89,6 +92,23 @@ fn refuses_a_change_after_a_freeze_until(line: &str, times: usize) {
     let response = std::io::read_to_string(waiting).unwrap();
     assert!(response.starts_with("HTTP/1.0 503") && response.contains("may be old"), "{response}");
     assert!(!cli(other, "tenant list").success().contains("late"));
+}
+
+#[test]
+fn it_gives_up_an_http_change_that_had_begun_before_its_freeze() {
+    let three = ThreeBrokers::start_with(|_, options| options.http());
+    let frozen = three.broker(three.controller());
+    let mut begun = TcpStream::connect(frozen.port("http")).unwrap();
+    begun.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let head = "POST /v1/tenants/late HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
+    begun.write_all(head.as_bytes()).unwrap();
+    let mut lines = BufReader::new(begun).lines().map(Result::unwrap).filter(|line| !line.is_empty());
+    assert_eq!(lines.next().unwrap(), "HTTP/1.1 100 Continue");
+    freeze_controller(&three);
+    until("the frozen broker is fenced", || (1..=3).any(|id| three.broker(id).printed().contains("it is fenced")));
+    frozen.signal(Signal::CONT);
+    assert!(lines.next().unwrap().starts_with("HTTP/1.1 503"));
+    assert!(lines.any(|line| line.contains("given this change up")));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401, 429 or 503.
 
-use std::{io, time::Duration};
+use std::{future::poll_fn, io, task::Poll, time::Duration};
 
 use axum::{
     body::{Body, HttpBody},
@@ -17,7 +17,7 @@ use tidemark_client::{Environment, Traffic};
 use tidemark_gateway::{ANONYMOUS, Denial};
 use tokio::time::{sleep, timeout};
 
-use super::Bridge;
+use super::{Bridge, BrokerProbe};
 use crate::http::{
     credential::{self, Source, unauthorized},
     error::{Kind, Problem},
@@ -35,10 +35,9 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
 ) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
     let traffic = traffic(&head.method, path);
+    let guard = bridge.probe.as_ref().filter(|_| traffic == Traffic::Other && may_overwrite(&head.method, path));
     // The login may take longer than the doubt lasts.
-    let may_be_old = traffic == Traffic::Other
-        && may_overwrite(&head.method, path)
-        && bridge.probe.as_ref().is_some_and(|probe| probe.may_be_given_up());
+    let may_be_old = guard.is_some_and(|probe| probe.may_be_given_up());
     let (bridge, expires_ms) = authenticate(bridge, &head).await?;
     let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: bridge.session.client.environment().clone() });
     if let Some(expiry) = expiry.clone() {
@@ -74,7 +73,24 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
             Err(_) => check_quota(&bridge, traffic)?,
         }
     }
-    finish(handling.await)
+    finish(match guard {
+        Some(probe) => unless_given_up(&**probe, handling).await?,
+        None => handling.await,
+    })
+}
+
+/// Lets a change take no further step after a freeze, because its client may have made a newer one at another broker.
+async fn unless_given_up(probe: &dyn BrokerProbe, change: impl Future<Output = Response>) -> Result<Response, Problem> {
+    // Whatever wakes the change has this checked first.
+    let has_paused = poll_fn(|_| if probe.may_be_given_up() { Poll::Ready(()) } else { Poll::Pending });
+    tokio::select! {
+        biased;
+        () = has_paused => {}
+        () = probe.until_given_up() => {}
+        response = change => return Ok(response),
+    }
+    let detail = "the broker has been unreachable, so it has given this change up; it may have been made in part or in full, so repeat it";
+    Err(Problem::new(Kind::BrokerUnavailable, detail).closing())
 }
 
 /// Fails if the bridge's broker is out of service. The client's next connection may lead to another one.
