@@ -252,7 +252,8 @@ fn print(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io::Resu
     if rows.iter().any(PartitionState::is_stuck) {
         writeln!(
             out,
-            "a partition accepts no writes without a leader or with at most half of its replicas in sync; start the missing brokers"
+            "a partition accepts no writes without a leader or with at most half of its replicas in sync; {}",
+            state.advice_for_stuck_partitions()
         )?;
         writeln!(out, "  if one of two replicas has lost its disk: start that broker with an empty directory")?;
         writeln!(
@@ -287,4 +288,59 @@ fn print_json(state: &ClusterState, out: &mut impl Write, all: bool) -> std::io:
         writeln!(out, "{line}")?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemark_client::cluster::Broker;
+    use tidemark_operations::health::{BrokerState, Descriptions};
+
+    use super::*;
+
+    #[test]
+    fn the_report_and_the_check_ask_for_a_start_only_if_a_broker_is_missing() {
+        for is_fenced in [false, true] {
+            let broker = Broker { id: 1, host: String::new(), port: 0, rack: None };
+            let broker = BrokerState {
+                broker,
+                is_fenced,
+                is_reached: true,
+                role: "-",
+                leads: 0,
+                holds: 1,
+                bytes: 0,
+                disk: None,
+            };
+            let leaderless = PartitionState {
+                topic: "t".to_owned(),
+                partition: 0,
+                leader: None,
+                leader_epoch: 0,
+                replicas: vec![1],
+                isr: vec![1],
+                lags: Vec::new(),
+                damaged: Vec::new(),
+                offline: Vec::new(),
+                adding: Vec::new(),
+                removing: Vec::new(),
+                bytes: 0,
+            };
+            let state = ClusterState {
+                cluster_id: String::new(),
+                controller: Some(1),
+                is_cut_off: false,
+                is_denied: false,
+                brokers: vec![broker],
+                partitions: vec![leaderless],
+                hidden_replicas: 0,
+                descriptions: Descriptions(Default::default()),
+            };
+            let mut report = Vec::new();
+            print(&state, &mut report, false).unwrap();
+            for text in [String::from_utf8(report).unwrap(), state.concerns().remove(0).message] {
+                assert_eq!(text.contains("start the missing brokers"), is_fenced, "{text}");
+                assert_eq!(text.contains("all brokers run"), !is_fenced, "{text}");
+            }
+        }
+    }
 }

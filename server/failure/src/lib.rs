@@ -105,7 +105,9 @@ fn advice(error: &KafkaError) -> Option<&'static str> {
     Some(match error.code {
         _ if error.message.contains(tidemark_client::wire::edge::DENIED_OVER_LINK) => return None,
         KafkaError::UNKNOWN_TOPIC_OR_PARTITION => "`tidemark topic list` shows the topics",
-        KafkaError::LEADER_NOT_AVAILABLE => "start the missing brokers; `tidemark cluster status` shows them",
+        KafkaError::LEADER_NOT_AVAILABLE => {
+            "an election takes a few seconds; if the error stays, `tidemark cluster status` shows the cause"
+        }
         KafkaError::NOT_CONTROLLER => {
             "a controller needs a majority of the voters; `tidemark cluster status` shows the missing brokers"
         }

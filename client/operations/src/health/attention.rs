@@ -18,6 +18,15 @@ pub struct Concern {
 }
 
 impl ClusterState {
+    /// Returns the next step for partitions that accept no writes.
+    #[doc(hidden)]
+    pub fn advice_for_stuck_partitions(&self) -> &'static str {
+        match self.brokers.iter().all(BrokerState::is_up) {
+            true => "all brokers run, so check again when an election has had a few seconds",
+            false => "start the missing brokers",
+        }
+    }
+
     /// Returns everything that needs attention, the urgent things first.
     pub fn concerns(&self) -> Vec<Concern> {
         let mut all = Vec::new();
@@ -62,11 +71,7 @@ impl ClusterState {
         }
         let lags = |one: &PartitionState| one.is_under_replicated() && !one.is_stuck();
         if let Some(names) = self.names_of(PartitionState::is_stuck) {
-            let next = match self.brokers.iter().all(|one| one.is_reached && !one.is_fenced) {
-                true => "all brokers run, so check again when an election has had a few seconds",
-                false => "start the missing brokers",
-            };
-            add(true, "offline", format!("clients cannot write to {names}; {next}"));
+            add(true, "offline", format!("clients cannot write to {names}; {}", self.advice_for_stuck_partitions()));
         }
         if let Some(names) = self.names_of(lags) {
             add(false, "under-replicated", format!("a replica is not in sync in {names}; stop no further broker"));
