@@ -1,20 +1,15 @@
 //! The controller stops or freezes. A frozen one closes no connection, like one whose machine has lost its power.
 
-use std::{
-    io::{BufRead, BufReader, Write},
-    net::TcpStream,
-};
-
 use harness::{
     requests::{create_request, metadata_request},
-    wait::{TIMEOUT, until},
+    wait::until,
 };
 use kafka_protocol::messages::{BrokerId, create_topics_request::CreatableReplicaAssignment};
 use rustix::process::Signal;
 
 use crate::{brokers::ThreeBrokers, program::cli};
 
-fn freeze_controller(three: &ThreeBrokers) -> usize {
+pub(super) fn freeze_controller(three: &ThreeBrokers) -> usize {
     let id = three.controller();
     three.broker(id).signal(Signal::STOP);
     id
@@ -65,50 +60,6 @@ fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
     frozen.signal(Signal::CONT);
     let created = created.join().unwrap();
     assert_eq!(created.error_code, 0, "{created:?}");
-}
-
-#[test]
-fn it_runs_no_http_change_that_has_waited_through_its_freeze() {
-    refuses_a_change_after_a_freeze_until("it is fenced", 1);
-}
-
-#[test]
-fn the_shortest_freeze_that_the_others_notice_is_enough_for_that() {
-    refuses_a_change_after_a_freeze_until("a broker has stopped answering", 2);
-}
-
-/// The freeze ends when the other brokers have logged `line` so many `times`.
-fn refuses_a_change_after_a_freeze_until(line: &str, times: usize) {
-    let three = ThreeBrokers::start_with(|_, options| options.http());
-    until("the cluster is whole", || cli(three.broker(1), "cluster status --check").code == Some(0));
-    cli(three.broker(1), "tenant add early").success();
-    let count = || (1..=3).map(|id| three.broker(id).printed().matches(line).count()).sum::<usize>();
-    let (frozen, before) = (three.broker(three.controller()), count());
-    let other = three.broker(freeze_controller(&three) % 3 + 1);
-    let mut waiting = TcpStream::connect(frozen.port("http")).unwrap();
-    waiting.write_all(b"POST /v1/tenants/late HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
-    until(line, || count() >= before + times);
-    frozen.signal(Signal::CONT);
-    let response = std::io::read_to_string(waiting).unwrap();
-    assert!(response.starts_with("HTTP/1.0 503") && response.contains("may be old"), "{response}");
-    assert!(!cli(other, "tenant list").success().contains("late"));
-}
-
-#[test]
-fn it_gives_up_an_http_change_that_had_begun_before_its_freeze() {
-    let three = ThreeBrokers::start_with(|_, options| options.http());
-    let frozen = three.broker(three.controller());
-    let mut begun = TcpStream::connect(frozen.port("http")).unwrap();
-    begun.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let head = "POST /v1/tenants/late HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
-    begun.write_all(head.as_bytes()).unwrap();
-    let mut lines = BufReader::new(begun).lines().map(Result::unwrap).filter(|line| !line.is_empty());
-    assert_eq!(lines.next().unwrap(), "HTTP/1.1 100 Continue");
-    freeze_controller(&three);
-    until("the frozen broker is fenced", || (1..=3).any(|id| three.broker(id).printed().contains("it is fenced")));
-    frozen.signal(Signal::CONT);
-    assert!(lines.next().unwrap().starts_with("HTTP/1.1 503"));
-    assert!(lines.any(|line| line.contains("given this change up")));
 }
 
 #[test]

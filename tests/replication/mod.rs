@@ -12,6 +12,7 @@ mod http;
 mod idempotence;
 mod idle;
 mod largest;
+mod late_changes;
 pub mod local;
 mod loggers;
 mod lost_controller;

@@ -1,6 +1,6 @@
 //! Runs before every handler that reaches the cluster: finds the caller's session, or responds with 401, 429 or 503.
 
-use std::{future::poll_fn, io, task::Poll, time::Duration};
+use std::{io, time::Duration};
 
 use axum::{
     body::{Body, HttpBody},
@@ -12,12 +12,12 @@ use axum::{
     },
     response::Response,
 };
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tidemark_client::{Environment, Traffic};
 use tidemark_gateway::{ANONYMOUS, Denial};
 use tokio::time::{sleep, timeout};
 
-use super::{Bridge, BrokerProbe};
+use super::Bridge;
 use crate::http::{
     credential::{self, Source, unauthorized},
     error::{Kind, Problem},
@@ -36,8 +36,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     let (mut head, body) = request.into_parts();
     let traffic = traffic(&head.method, path);
     let guard = bridge.probe.as_ref().filter(|_| traffic == Traffic::Other && may_overwrite(&head.method, path));
-    // The login may take longer than the doubt lasts.
-    let may_be_old = guard.is_some_and(|probe| probe.may_be_given_up());
+    let mut doubt = guard.map(|probe| probe.until_in_doubt());
     let (bridge, expires_ms) = authenticate(bridge, &head).await?;
     let expiry = expires_ms.map(|at_ms| Expiry { at_ms, clock: bridge.session.client.environment().clone() });
     if let Some(expiry) = expiry.clone() {
@@ -48,7 +47,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         let mut segments = path.split('/').zip(head.uri.path().split('/'));
         check_service(&bridge, segments.find(|(name, _)| *name == "{topic}").map(|(_, topic)| topic))?;
     }
-    if may_be_old {
+    if doubt.as_mut().is_some_and(|doubt| doubt.now_or_never().is_some()) {
         let detail =
             "the broker is or has just been unreachable, so this request may be old; nothing was changed, so repeat it";
         return Err(Problem::new(Kind::BrokerUnavailable, detail).closing());
@@ -73,20 +72,20 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
             Err(_) => check_quota(&bridge, traffic)?,
         }
     }
-    finish(match guard {
-        Some(probe) => unless_given_up(&**probe, handling).await?,
+    finish(match doubt {
+        Some(doubt) => unless_given_up(doubt, handling).await?,
         None => handling.await,
     })
 }
 
 /// Lets a change take no further step after a freeze, because its client may have made a newer one at another broker.
-async fn unless_given_up(probe: &dyn BrokerProbe, change: impl Future<Output = Response>) -> Result<Response, Problem> {
-    // Whatever wakes the change has this checked first.
-    let has_paused = poll_fn(|_| if probe.may_be_given_up() { Poll::Ready(()) } else { Poll::Pending });
+async fn unless_given_up(
+    doubt: BoxFuture<'_, ()>,
+    change: impl Future<Output = Response>,
+) -> Result<Response, Problem> {
     tokio::select! {
         biased;
-        () = has_paused => {}
-        () = probe.until_given_up() => {}
+        () = doubt => {}
         response = change => return Ok(response),
     }
     let detail = "the broker has been unreachable, so it has given this change up; it may have been made in part or in full, so repeat it";

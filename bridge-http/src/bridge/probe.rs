@@ -22,10 +22,11 @@ pub trait BrokerProbe: Send + Sync {
         Box::pin(std::future::pending())
     }
 
-    /// Whether the broker's clients may have gone to others, such as right after a freeze.
+    /// Resolves when a client that begins something now may have gone to another broker, such as after a freeze. The task that
+    /// does the work must poll this before each step.
     #[doc(hidden)]
-    fn may_be_given_up(&self) -> bool {
-        false
+    fn until_in_doubt(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
     }
 
     /// Resolves when the broker next goes out of service.

@@ -32,17 +32,11 @@ pub(super) async fn run(
     ports: BoxFuture<'_, ()>,
 ) {
     let serving = async {
-        while let Some(DeviceRequest { request, principal, address, mut respond }) =
+        while let Some(DeviceRequest { request, principal, address, respond }) =
             requests.recv().await.map(|boxed| *boxed)
         {
             let (service, actor) = (service.clone(), Actor { principal: principal.as_str().into(), address });
-            tasks::spawn(TaskKind::Connection, async move {
-                tokio::select! {
-                    biased;
-                    () = respond.closed() => {}
-                    response = service.manage(actor, request) => drop(respond.send(response)),
-                }
-            });
+            tasks::spawn(TaskKind::Connection, async move { service.respond(actor, request, respond).await });
         }
         std::future::pending::<()>().await;
     };

@@ -129,8 +129,12 @@ impl LocalBroker for ThisBroker {
         self.state.is_in_service(id)
     }
 
-    fn may_be_given_up(&self) -> bool {
-        self.state.liveness().may_be_given_up()
+    fn may_be_given_up_since(&self, begun: tokio::time::Instant) -> bool {
+        self.state.liveness().may_be_given_up_since(begun)
+    }
+
+    fn unless_given_up<'a>(&'a self, left: BoxFuture<'a, ()>, change: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        Box::pin(async { self.state.liveness().unless_given_up(left, change).await.unwrap_or_default() })
     }
 
     fn cluster_size(&self) -> usize {

@@ -113,8 +113,8 @@ impl BrokerProbe for Probe {
         Box::pin(self.state.liveness().until_next(|view| view.is_given_up))
     }
 
-    fn may_be_given_up(&self) -> bool {
-        self.state.liveness().may_be_given_up()
+    fn until_in_doubt(&self) -> BoxFuture<'static, ()> {
+        Box::pin(self.state.liveness().until_in_doubt())
     }
 
     fn next_outage(&self) -> BoxFuture<'static, ()> {

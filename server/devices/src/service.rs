@@ -7,15 +7,16 @@ use std::{
 
 use futures_util::{TryFutureExt, future::BoxFuture};
 use tidemark_client::wire::{
+    CHANGE_GIVEN_UP,
     broker::{BrokerProblem, kind},
     devices::{CORE_REGISTRY_TOPIC, ManageDevicesRequest, ManageDevicesResponse, REGISTRY_TOPIC},
     health::{HealthSource, Loss},
     stored_queue::StoredQueue,
 };
 use tidemark_jobs::{Audience, Next, While};
-use tidemark_server_gateway::{Actor, LocalBroker, LocalCluster};
+use tidemark_server_gateway::{Actor, LocalBroker, LocalCluster, OperatorWork};
 use tokio::{
-    sync::{OnceCell, watch},
+    sync::{OnceCell, oneshot, watch},
     time::timeout,
 };
 use uuid::Uuid;
@@ -154,6 +155,24 @@ impl DeviceService {
                 Err(error) => management::refusal(&error),
             }
         })
+    }
+
+    /// Handles ManageDevices for a client that waits at `respond`.
+    #[doc(hidden)]
+    pub async fn respond(
+        &self,
+        actor: Actor,
+        request: ManageDevicesRequest,
+        mut respond: oneshot::Sender<ManageDevicesResponse>,
+    ) {
+        let work = match (&*request.method, &*request.resource) {
+            ("GET", _) => OperatorWork::Read,
+            (_, "commands") => OperatorWork::Command,
+            _ => OperatorWork::Change,
+        };
+        let response = work.run(&*self.broker, &mut respond, self.manage(actor, request)).await;
+        let _ =
+            respond.send(response.unwrap_or_else(|| management::refusal(&Cause::Unavailable.because(CHANGE_GIVEN_UP))));
     }
 
     /// Starts the tasks as soon as the cluster has a registry, because commands and edges need them without any caller.

@@ -205,7 +205,7 @@ impl Devices {
     /// The commit was not confirmed.
     pub async fn announce_wait(&self, client: &Client, subject: &Subject, waits: bool) -> Result<Duration> {
         // The device may have announced itself at another broker since.
-        if !waits && self.cluster.broker.may_be_given_up() {
+        if !waits && self.cluster.broker.may_be_given_up_since(Instant::now()) {
             return Ok(Duration::ZERO);
         }
         let (pause, ttd) = (self.charge(client, &subject.tenant, NOTIFICATION_BYTES), if waits { "-1" } else { "0" });

@@ -15,7 +15,7 @@ use tidemark_client::{
     },
 };
 use tidemark_jobs::Runner;
-use tokio::{sync::watch, task::JoinHandle};
+use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use uuid::Uuid;
 
 /// A caller as ACLs and quotas see it.
@@ -172,10 +172,16 @@ pub trait LocalBroker: Send + Sync {
         Runner::default()
     }
 
-    /// Whether this broker fails or has just been frozen, so that its clients may have gone to others.
+    /// Whether this broker has failed or been frozen since `begun` or just before, so that its clients may have gone to others.
     #[doc(hidden)]
-    fn may_be_given_up(&self) -> bool {
+    fn may_be_given_up_since(&self, _begun: Instant) -> bool {
         false
+    }
+
+    /// Runs an operator's change, and drops it if other brokers take this one's clients. `left` resolves when the client has left.
+    #[doc(hidden)]
+    fn unless_given_up<'a>(&'a self, _left: BoxFuture<'a, ()>, change: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        change
     }
 
     /// Whether a broker belongs to the cluster, even if it is down.

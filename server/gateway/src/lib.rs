@@ -30,6 +30,7 @@ mod host;
 mod listener;
 mod login;
 mod memory_budget;
+mod operator;
 mod pending;
 mod protocol;
 mod table;
@@ -53,6 +54,8 @@ pub use host::{
 pub use listener::{Handshake, Incoming, Port, Visit};
 pub use login::{LoginRefusal, credential, log_in};
 pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
+#[doc(hidden)]
+pub use operator::OperatorWork;
 pub use pending::Pending;
 pub use protocol::Protocol;
 pub use table::{StateTable, rows_under};

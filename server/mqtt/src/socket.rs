@@ -7,6 +7,7 @@ use std::{
 };
 
 use tidemark_server_gateway::{Buffered, ByteStream, Reservation};
+use tokio::time::Instant;
 
 use crate::{
     packet::{self, Encoder, Packet, Publish, Welcome},
@@ -28,8 +29,8 @@ pub(crate) struct Socket {
     skipped: usize,
     /// Whether the end of the stream was read.
     has_ended: bool,
-    /// Whether CONNECT may have waited through a freeze or an outage of this broker.
-    was_held_up: bool,
+    /// When the broker began to wait for CONNECT.
+    opened: Instant,
     /// The name of the PUBLISH for which the connection ends.
     pub refused_name: Option<Box<str>>,
     reservation: Reservation,
@@ -52,7 +53,7 @@ impl Socket {
             aliases_max: services.config.aliases_max,
             skipped: 0,
             has_ended: false,
-            was_held_up: false,
+            opened: Instant::now(),
             refused_name: None,
             stream: Buffered::new(stream),
             services,
@@ -147,7 +148,6 @@ impl Socket {
             {
                 (self.out.packet_bytes_max, self.out.wants_reasons) =
                     (Some(connect.packet_bytes_max), connect.wants_reasons);
-                self.was_held_up = self.services.cluster.broker.may_be_given_up();
                 return Ok(Some(connect));
             }
         }
@@ -177,12 +177,12 @@ impl Socket {
         Poll::Ready(!self.has_ended)
     }
 
-    /// Whether the client may have given its login up. Either the broker has been away since CONNECT was sent, or the client
+    /// Whether the client may have given its login up. Either the broker has been away since the client connected, or the client
     /// has closed the connection without sending anything more.
     pub fn may_be_abandoned(&mut self) -> bool {
-        self.was_held_up |= self.services.cluster.broker.may_be_given_up();
+        let was_held_up = self.services.cluster.broker.may_be_given_up_since(self.opened);
         let mut context = Context::from_waker(Waker::noop());
-        self.was_held_up || self.stream.input.is_empty() && self.poll_read(&mut context) == Poll::Ready(false)
+        was_held_up || self.stream.input.is_empty() && self.poll_read(&mut context) == Poll::Ready(false)
     }
 
     /// Sends the output, or discards it if the stream is broken.

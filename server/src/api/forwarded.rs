@@ -47,9 +47,14 @@ pub(super) struct ControllerRequest {
 }
 
 impl ControllerRequest {
-    /// Waits for the controller's response.
+    /// Waits for the controller's response. The connection drops this if its client has left, such as during a freeze.
     pub(super) fn action(self) -> HandlerAction {
-        HandlerAction::Exclusive(Box::pin(self.response()))
+        HandlerAction::Exclusive(Box::pin(async move {
+            if self.context.connection.listener.is_some() && !READING_APIS.contains(&self.api.key) {
+                self.context.broker.controller.liveness().outlast_doubt().await;
+            }
+            self.response().await
+        }))
     }
 
     /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout or when it sends the client away.

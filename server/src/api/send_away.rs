@@ -4,14 +4,11 @@
 //! all clients, because it may have partitions without another replica, and an operator needs its report.
 
 use kafka_protocol::protocol::Encodable;
-use tidemark_wire::CHANGE_GIVEN_UP;
-use tokio::sync::oneshot;
 
 use super::{
     context::RequestContext,
     reply::{HandlerAction, Reply},
 };
-use crate::tasks::{self, TaskKind};
 
 impl RequestContext {
     /// Whether this broker leaves its work to the others.
@@ -34,29 +31,6 @@ impl RequestContext {
             return action;
         }
         HandlerAction::Exclusive(Box::pin(async move { Ok(Reply { is_last: true, ..action.reply().await? }) }))
-    }
-
-    /// Responds with the result of `work`. A change is completed even if its client leaves, unless this broker has to give it
-    /// up. `failure` then makes the response.
-    pub(super) fn respond_after<T: Encodable + Send + 'static>(
-        &self,
-        is_change: bool,
-        work: impl Future<Output = T> + Send + 'static,
-        failure: impl FnOnce(&'static str) -> T + Send + 'static,
-    ) -> HandlerAction {
-        let version = self.version;
-        if !is_change {
-            return HandlerAction::Exclusive(Box::pin(async move { Reply::encode(&work.await, version) }));
-        }
-        let (liveness, (mut respond, response)) = (self.broker.controller.liveness().clone(), oneshot::channel());
-        tasks::spawn(TaskKind::Decision, async move {
-            if let Some(made) = liveness.unless_given_up(respond.closed(), work).await {
-                let _ = respond.send(made);
-            }
-        });
-        HandlerAction::Exclusive(Box::pin(async move {
-            Reply::encode(&response.await.unwrap_or_else(|_| failure(CHANGE_GIVEN_UP)), version)
-        }))
     }
 
     /// The clients inside the brokers notice the missing controller, and have no listener.

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::json;
-use tidemark_client::{KafkaError, wire::mqtt::*};
-use tidemark_server_gateway::Actor;
+use tidemark_client::{
+    KafkaError,
+    wire::{CHANGE_GIVEN_UP, mqtt::*},
+};
+use tidemark_server_gateway::{Actor, OperatorWork};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::{clients, topics};
@@ -44,12 +47,12 @@ impl Parts {
             let _turn = turn.await;
             self.handle(&actor, &request).await
         };
-        let result = tokio::select! {
-            biased;
-            () = respond.closed() => return,
-            result = handling => result,
+        let work = match request.action {
+            ADD_BRIDGE | REMOVE_BRIDGE | DELETE_SESSION => OperatorWork::Change,
+            _ => OperatorWork::Read,
         };
-        let _ = respond.send(match result {
+        let result = work.run(&*self.broker.services.cluster.broker, &mut respond, handling).await;
+        let _ = respond.send(match result.unwrap_or(Err(Reason::Unavailable.because(CHANGE_GIVEN_UP))) {
             Ok(body) => ManageMqttResponse { body, ..Default::default() },
             Err(refusal) => ManageMqttResponse {
                 error_code: match refusal.reason {

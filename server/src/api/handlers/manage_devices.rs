@@ -11,7 +11,10 @@ use tidemark_wire::{
 use tokio::sync::oneshot;
 
 use crate::{
-    api::{context::RequestContext, reply::HandlerAction},
+    api::{
+        context::RequestContext,
+        reply::{HandlerAction, Reply},
+    },
     auth::Principal,
 };
 
@@ -26,7 +29,7 @@ pub struct DeviceRequest {
     pub principal: Principal,
     /// Its address.
     pub address: IpAddr,
-    /// Takes the response. The work ends when this closes.
+    /// Takes the response.
     pub respond: oneshot::Sender<ManageDevicesResponse>,
 }
 
@@ -43,21 +46,16 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageDevicesReq
             version,
         );
     }
-    let failure = |text: &str| {
-        let body = format!(r#"{{"error":"{text}"}}"#).into();
-        ManageDevicesResponse { status: 503, body, ..Default::default() }
-    };
-    // A command for a device ends with its client, because it mostly waits.
-    let is_change = request.method != "GET" && request.resource != "commands";
-    let (broker, (respond, response)) = (context.broker.clone(), oneshot::channel());
-    let asking = async move {
-        if let Some(registry) = broker.devices.get() {
-            // Each connection has one such request at most.
-            let _ = registry.send(Box::new(DeviceRequest { request, principal, address, respond }));
-        } else {
-            drop(respond);
-        }
-        response.await.unwrap_or_else(|_| failure("the broker is starting or stopping; try again"))
-    };
-    context.respond_after(is_change, asking, failure)
+    let (respond, response) = oneshot::channel();
+    if let Some(registry) = context.broker.devices.get() {
+        // Each connection has one such request at most.
+        let _ = registry.send(Box::new(DeviceRequest { request, principal, address, respond }));
+    }
+    HandlerAction::Exclusive(Box::pin(async move {
+        let body = r#"{"error":"the broker is starting or stopping; try again"}"#.into();
+        Reply::encode(
+            &response.await.unwrap_or(ManageDevicesResponse { status: 503, body, ..Default::default() }),
+            version,
+        )
+    }))
 }

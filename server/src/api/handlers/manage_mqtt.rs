@@ -4,16 +4,16 @@ use std::net::IpAddr;
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    mqtt::{
-        ADD_BRIDGE, BRIDGES, CLIENTS, DELETE_SESSION, ManageMqttRequest, ManageMqttResponse, NO_PORT, REMOVE_BRIDGE,
-        RETAINED, SITE, TOPICS,
-    },
+    mqtt::{BRIDGES, CLIENTS, ManageMqttRequest, ManageMqttResponse, NO_PORT, RETAINED, SITE, TOPICS},
     shape::Shape,
 };
 use tokio::sync::oneshot;
 
 use crate::{
-    api::{context::RequestContext, reply::HandlerAction},
+    api::{
+        context::RequestContext,
+        reply::{HandlerAction, Reply},
+    },
     auth::{LinkRole, Principal},
     metadata::Operation,
 };
@@ -29,7 +29,7 @@ pub struct MqttRequest {
     pub principal: Principal,
     /// Its address.
     pub address: IpAddr,
-    /// Takes the response. The work ends when this closes.
+    /// Takes the response.
     pub respond: oneshot::Sender<ManageMqttResponse>,
 }
 
@@ -47,25 +47,18 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageMqttReques
         error_message: message.map(str::to_owned),
         ..Default::default()
     };
-    let unavailable = move |text| failure(ResponseError::BrokerNotAvailable.code(), Some(text));
-    let mqtt = match (allowed, context.broker.mqtt.get()) {
-        (Err(error), _) => Err(failure(error.code(), None)),
-        (_, None) => Err(failure(NO_PORT, Some("the broker has no port for MQTT; start it with --mqtt"))),
+    let (respond, response) = oneshot::channel();
+    match (allowed, context.broker.mqtt.get()) {
+        (Err(error), _) => _ = respond.send(failure(error.code(), None)),
+        (_, None) => _ = respond.send(failure(NO_PORT, Some("the broker has no port for MQTT; start it with --mqtt"))),
         _ if context.broker.controller.liveness().own().is_out_of_service => {
-            Err(unavailable("the broker is out of service"))
+            _ = respond.send(failure(ResponseError::BrokerNotAvailable.code(), Some("the broker is out of service")));
         }
-        (_, Some(mqtt)) => Ok(mqtt.clone()),
-    };
-    let mqtt = match mqtt {
-        Ok(mqtt) => mqtt,
-        Err(refusal) => return HandlerAction::ready(&refusal, version),
-    };
-    let is_change = [ADD_BRIDGE, REMOVE_BRIDGE, DELETE_SESSION].contains(&request.action);
-    let asking = async move {
-        let (respond, response) = oneshot::channel();
         // Each connection has one such request at most.
-        let _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond }));
-        response.await.unwrap_or_else(|_| unavailable("the broker is stopping"))
-    };
-    context.respond_after(is_change, asking, unavailable)
+        (_, Some(mqtt)) => _ = mqtt.send(Box::new(MqttRequest { request, principal, address, respond })),
+    }
+    HandlerAction::Exclusive(Box::pin(async move {
+        let stopping = |_| failure(ResponseError::BrokerNotAvailable.code(), Some("the broker is stopping"));
+        Reply::encode(&response.await.unwrap_or_else(stopping), version)
+    }))
 }
