@@ -3,7 +3,10 @@
 use clap::Args;
 use tidemark_operations::balance::{Placement, Plan};
 
-use super::balance::{MOVES_MAX, MoveOptions};
+use super::{
+    balance::{MOVES_MAX, MoveOptions},
+    target::WHY_HIDDEN,
+};
 use crate::{failure::Failure, output, partition::check_retention};
 
 const EXAMPLES: &str = "\
@@ -55,10 +58,7 @@ impl Replicate {
             .next("add a broker, or lower --replication-factor"));
         }
         if state.hidden_replicas > 0 && self.topics.is_empty() {
-            output::note(&format!(
-                "warning: {} replicas are left out, because you may not describe their topics",
-                state.hidden_replicas
-            ));
+            output::note(&format!("warning: {} replicas are left out, because {WHY_HIDDEN}", state.hidden_replicas));
         }
         self.moves.print(&plan, self.yes)?;
         let changes = Vec::from_iter(plan.changes());

@@ -15,7 +15,7 @@ use tidemark_client::{
 use tidemark_link::{ErrorKind, Operator};
 use tidemark_operations::health::{ClusterState, Concern, PartitionState};
 
-use super::target::Target;
+use super::target::{Target, WHY_HIDDEN};
 use crate::{
     connect::BROKER_TIMEOUT,
     failure::Failure,
@@ -105,10 +105,7 @@ impl Status {
             output::result(self.json, &json!(one), &format!("{severity} ({}): {}", one.kind, one.message))?;
         }
         if state.hidden_replicas > 0 {
-            output::note(&format!(
-                "{} replicas were not checked, because you may not describe their topics",
-                state.hidden_replicas
-            ));
+            output::note(&format!("{} replicas were not checked, because {WHY_HIDDEN}", state.hidden_replicas));
         }
         if concerns.is_empty() {
             Ok(output::progress_printer(self.json)("nothing needs attention")?)

@@ -14,6 +14,8 @@ use crate::{
 };
 
 const DIR: &str = "tidemark-cluster";
+/// Why a broker can hold replicas that the metadata does not list.
+pub(super) const WHY_HIDDEN: &str = "their topics have just been created or deleted, or you may not describe them";
 
 /// Without options, the target is `./tidemark-cluster` if it exists, and otherwise 127.0.0.1:9092.
 #[derive(Debug, Args)]
@@ -49,10 +51,7 @@ impl Target {
             return Err(Failure::new("the command needs the permission Describe on the cluster")
                 .next("use an administrator's --client-config"));
         } else if state.hidden_replicas > 0 {
-            output::note(&format!(
-                "warning: {} replicas are left out, because you may not describe their topics",
-                state.hidden_replicas
-            ));
+            output::note(&format!("warning: {} replicas are left out, because {WHY_HIDDEN}", state.hidden_replicas));
         }
         Ok((client.admin(), state))
     }

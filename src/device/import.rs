@@ -243,8 +243,10 @@ impl Import {
         let bar = progress::bar(io::stderr().is_terminal(), Some(rows.len() as u64), Unit::Records);
         for (done, batch) in rows.chunks(BATCH).enumerate() {
             let stopped = format!(
-                "the first {} devices were added; --skip-existing continues, and `tidemark device password` replaces a password that was not printed",
-                done * BATCH
+                "the first {} devices were added, and the {} from {} on may have been; --skip-existing continues, and `tidemark device password` replaces a password that was not printed",
+                done * BATCH,
+                batch.len(),
+                batch[0].id
             );
             send(batch, None).map_err(|failure| failure.next(stopped))?;
             bar.suspend(|| batch.iter().try_for_each(|row| self.print(&registry, row)))?;
