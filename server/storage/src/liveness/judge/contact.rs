@@ -33,6 +33,7 @@ pub(super) struct Contact {
     witnesses: BTreeMap<i32, Instant>,
     pinged: Option<Instant>,
     report: Option<(Instant, Report)>,
+    pinging: Since,
     answering: Since,
     witnessed: Since,
     silent: Since,
@@ -55,6 +56,7 @@ impl Contact {
             witnesses: BTreeMap::new(),
             pinged: None,
             report: None,
+            pinging: Since::default(),
             answering: Since::default(),
             witnessed: Since::default(),
             silent: Since::default(),
@@ -128,7 +130,8 @@ impl Contact {
         self.report.take_if(|(at, _)| now - *at > patience);
         self.port.take_if(|_| !is_silent);
         let is_lost = self.silent.note(is_silent, now) >= Some(patience);
-        let pings = self.pinged.is_some_and(|at| now - at <= patience);
+        // A broker that returns sends its first ping before it answers one.
+        let pings = self.pinging.note(self.pinged.is_some_and(|at| now - at <= patience), now) > Some(patience);
         let standing = self.report().map(|report| report.standing);
         let is_absent = !is_unfenced || standing.is_some_and(|standing| standing.is_out_of_service);
         // The first time for which a broker is fenced is usually its start, or that of this one.

@@ -106,6 +106,9 @@ fn a_frozen_broker_is_lost_and_blames_nobody_when_it_wakes() {
     assert!(three.view(1).peer(0).is_lost);
     three.pass(60_000);
     three.frozen.clear();
+    let ping = three.judges[0].ping(1);
+    three.judges[1].answer(0, ping, three.now);
+    assert_ne!(three.view(1).peer(0).silence, Some(Silence::OneWay), "its first ping is no sign of a firewall");
     let views = three.pass(1000);
     assert_eq!(IDS.map(|id| three.view(id).is_given_up), [true, false, false]);
     three.pass(3000);
