@@ -7,7 +7,11 @@ use tidemark_client::{Client, admin::NewTopic, wire::devices::ManageDevicesReque
 use tidemark_link::{Change, Invitation, Operator};
 use tidemark_operations::health::ClusterState;
 use tidemark_server::os::random::Random;
-use tokio::{io::AsyncReadExt, task::spawn_local, time::sleep};
+use tokio::{
+    io::AsyncReadExt,
+    task::spawn_local,
+    time::{sleep, timeout},
+};
 
 use super::{
     fault::{Fault, LASTS},
@@ -250,10 +254,8 @@ impl Story {
     }
 
     /// Returns the victim, and the other end of its link. The controller and the edge's broker are chosen more often.
-    fn aim(&mut self) -> (i32, i32) {
+    fn aim(&mut self, controller: Option<i32>) -> (i32, i32) {
         let home = self.ledger.home;
-        let controller =
-            self.within(PAUSE_MAX, home, async |client| client.admin().describe_quorum().await.unwrap().leader_id);
         let uplink = async |client| Operator(client).describe(None).await.unwrap().uplink.unwrap().connected_to;
         let address = self.world.is_up(EDGE).then(|| self.within(PAUSE_MAX, EDGE, uplink)).flatten();
         let brokers = self.world.plan.core();
@@ -268,9 +270,11 @@ impl Story {
     }
 
     fn strike(&mut self) {
-        let (victim, other) = self.aim();
         let Self { fault, .. } = *self;
         let home = self.ledger.home;
+        let controller =
+            self.within(PAUSE_MAX, home, async |client| client.admin().describe_quorum().await.unwrap().leader_id);
+        let (victim, other) = self.aim(controller);
         let ledger = self.ledger.clone();
         let (mut events, mut session, attempt, operator) = self.within(PAUSE_MAX, victim, async move |client| {
             spawn_local(async move { kafka::distrust(&ledger, victim).await });
@@ -298,7 +302,14 @@ impl Story {
                     assert!(!tenant.is_ok_and(|response| response.status < 500) && edge.is_err());
                 }
             };
-            tokio::join!(command, given_up, gateways::give_up_login(attempt, "moved"));
+            // The victim is not yet known to fail, so it is named as a first leader. The response waits for all leaders.
+            let new_topic = async {
+                if controller != Some(victim) && fault != Fault::SlowDisks {
+                    let creator = client.with_own_connections();
+                    timeout(PAUSE_MAX, create(&creator, "new", 4)).await.expect("a new topic gets its leaders in time");
+                }
+            };
+            tokio::join!(command, new_topic, given_up, gateways::give_up_login(attempt, "moved"));
             if let Some(cause) = fault.report(victim, other) {
                 await_state(&client, |state| state.concerns().iter().any(|one| one.message.contains(&cause))).await;
             }

@@ -1,7 +1,7 @@
 //! Makes the member that the metadata names the first leader of a new Raft group.
 //!
 //! That member campaigns repeatedly, because the other replicas may be created slightly later. It uses pre-votes, which
-//! do not raise the term. The other members do not campaign during this time.
+//! do not raise the term. The other members do not campaign during this time, unless a member's broker fails.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,6 +10,8 @@ use tokio::time::{Instant, sleep};
 use super::{
     config::Vote,
     groups::{RaftGroup, RaftGroups},
+    member::RaftMember,
+    registration::Standing,
 };
 use crate::{
     raft::{replica::Replica, role::Role},
@@ -36,6 +38,20 @@ impl RaftGroups {
         }
         group.allow_elections(false);
         tasks::spawn(TaskKind::Failover, elect(group, Arc::clone(replica), is_named));
+    }
+}
+
+impl RaftGroup {
+    /// Returns when a member of a new group must look at its state again. It waits for only one election timeout once a member's
+    /// broker fails, because that may be the first leader's.
+    pub(super) fn await_first_leader(&self, standing: &mut Standing, member: &RaftMember) -> Instant {
+        let view = self.view();
+        let mut nodes = member.newest_members().into_iter().flat_map(|members| members.nodes());
+        if nodes.any(|(node, _)| view.peer(node.broker()).is_failing()) {
+            standing.campaign_at = standing.campaign_at.min(Instant::now() + self.election_timeout());
+            return standing.campaign_at;
+        }
+        standing.campaign_at.min(Instant::now() + self.timing.session_interval())
     }
 }
 

@@ -222,15 +222,22 @@ impl RaftGroup {
             standing.attempts = u32::MAX;
             return Next::Rest;
         }
+        let is_new = member.voted_leader().is_none() && member.epoch() == 0;
         if standing.attempts == u32::MAX {
             let pause = self.timing.session_interval() + self.jitter(self.timing.session_interval());
-            let pause = if member.voted_leader().is_none() && member.epoch() == 0 { Duration::ZERO } else { pause };
+            let pause = if is_new { Duration::ZERO } else { pause };
             (standing.attempts, standing.campaign_at) = (0, standing.campaign_at.max(Instant::now() + pause));
         }
         if let Some(heard) = standing.heard.take() {
             standing.campaign_at = standing.campaign_at.max(heard + self.timing.lease() + self.election_timeout());
         }
-        if standing.campaign_at <= Instant::now() { Next::Campaign } else { Next::WaitUntil(standing.campaign_at) }
+        if standing.campaign_at <= Instant::now() {
+            Next::Campaign
+        } else if is_new {
+            Next::WaitUntil(self.await_first_leader(standing, member))
+        } else {
+            Next::WaitUntil(standing.campaign_at)
+        }
     }
 
     /// Whether this broker has sessions with a majority of each set of voters.
