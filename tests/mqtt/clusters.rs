@@ -88,6 +88,28 @@ fn a_broker_that_wakes_takes_no_session_that_it_cannot_keep() {
 }
 
 #[test]
+fn a_login_that_was_left_during_a_freeze_deletes_no_session_and_publishes_no_will() {
+    let three = three();
+    let (frozen, healthy) = (three.broker(1), three.broker(2));
+    let mut reader = client(healthy).subscribed("gone", 1);
+    frozen.signal(Signal::STOP);
+    let leave = |packets: &[Vec<u8>]| Mqtt::open(frozen.port("mqtt")).unwrap().send(&packets.concat());
+    let with_will = |id| Connect { id, will: Some(("gone", 0)), ..Connect::default() }.encode();
+    leave(&[with_will("sleeper")]);
+    leave(&[with_will("hasty"), Message::new(0, "b", "sent").encode(false)]);
+    resume(healthy, "sleeper").subscribed("a", 1).disconnect();
+    client(healthy).publish("a", "waits");
+    until("the broker is fenced", || {
+        [2, 3].iter().any(|id| three.broker(*id).printed().contains("it is fenced broker_id=1"))
+    });
+    frozen.signal(Signal::CONT);
+    until("the cluster is whole", || crate::program::cli(healthy, "cluster status --check").code == Some(0));
+    resume(healthy, "sleeper").gets("waits");
+    client(healthy).publish("gone", "last");
+    reader.gets("last");
+}
+
+#[test]
 fn a_client_that_reads_nothing_takes_its_session_and_delivers_its_message() {
     let three = three();
     let mut reader = client(three.broker(3)).subscribed("a", 1);

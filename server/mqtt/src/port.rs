@@ -153,6 +153,7 @@ impl Client {
         else {
             return Ok(async {}.boxed());
         };
+        socket.drop_late_login(&mut connect).await?;
         Reason::Busy.unless(self.visit.has_place, "the broker has reached tidemark.mqtt.connections.max")?;
         Reason::Unavailable.unless(
             broker.services.cluster.broker.is_upgraded(),

@@ -4,10 +4,11 @@ use std::{
     future::poll_fn,
     sync::Arc,
     task::{Context, Poll, Waker, ready},
+    time::Duration,
 };
 
 use tidemark_server_gateway::{Buffered, ByteStream, Reservation};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     packet::{self, Encoder, Packet, Publish, Welcome},
@@ -21,6 +22,8 @@ const ALIAS_BYTES_MAX: usize = 128 << 10;
 const HEAD_BYTES: usize = 66 << 10;
 /// A client that has not logged in cannot use a higher limit for packets.
 const CONNECT_BYTES_MAX: usize = 1 << 20;
+/// A new socket shows an end that has already arrived only after the runtime has next asked the kernel.
+const END_NOTICED_WITHIN: Duration = Duration::from_millis(20);
 
 pub(crate) struct Socket {
     pub stream: Buffered,
@@ -180,9 +183,26 @@ impl Socket {
     /// Whether the client may have given its login up. Either the broker has been away since the client connected, or the client
     /// has closed the connection without sending anything more.
     pub fn may_be_abandoned(&mut self) -> bool {
-        let was_held_up = self.services.cluster.broker.may_be_given_up_since(self.opened);
         let mut context = Context::from_waker(Waker::noop());
-        was_held_up || self.stream.input.is_empty() && self.poll_read(&mut context) == Poll::Ready(false)
+        self.was_held_up() || self.stream.input.is_empty() && self.poll_read(&mut context) == Poll::Ready(false)
+    }
+
+    /// Keeps a login from acting for a client that has left while the broker was away, and may have a newer session by now.
+    /// A client that has sent more than CONNECT has not waited for a response, so it loses only its will.
+    pub async fn drop_late_login(&mut self, connect: &mut packet::Connect) -> Result {
+        if !self.was_held_up() {
+            return Ok(());
+        }
+        let reading =
+            async { while self.stream.input.len() < HEAD_BYTES && poll_fn(|context| self.poll_read(context)).await {} };
+        let _ = timeout(END_NOTICED_WITHIN, reading).await;
+        connect.will.take_if(|_| self.has_ended);
+        Reason::Unavailable
+            .unless(!self.has_ended || !self.stream.input.is_empty(), "the client has left while the broker was away")
+    }
+
+    fn was_held_up(&self) -> bool {
+        self.services.cluster.broker.may_be_given_up_since(self.opened)
     }
 
     /// Sends the output, or discards it if the stream is broken.

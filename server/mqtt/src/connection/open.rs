@@ -16,7 +16,7 @@ use crate::{
     name,
     packet::Connect,
     refusal::{Reason, Result},
-    session::{Lifetime, Session, Will},
+    session::{Claim, Lifetime, Session, Will},
     socket::Socket,
     timer::Timer,
 };
@@ -38,6 +38,23 @@ fn admit_will(broker: &Broker, identity: &Identity, connect: &mut Connect) -> Re
     }
 }
 
+/// Takes the session from any other connection, here or at another broker.
+async fn claim_session(
+    broker: &Broker,
+    socket: &mut Socket,
+    identity: &Identity,
+    has_stored_password: bool,
+) -> Result<Claim> {
+    let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
+    if has_stored_password {
+        broker.users.lock().insert(identity.actor.principal.clone());
+        Reason::BadLogin
+            .unless(broker.services.cluster.broker.has_user(identity.actor.user()), "the user was removed")?;
+    }
+    claim.acquire(|| socket.may_be_abandoned()).await?;
+    Ok(claim)
+}
+
 impl<'a> Connection<'a> {
     /// Takes the session and queues CONNACK.
     pub async fn open(
@@ -55,12 +72,9 @@ impl<'a> Connection<'a> {
         let mut identity = Identity::new(services.clone(), &actor, std::mem::take(&mut connect.client_id));
         (identity.policy, identity.tenant_acls) = (policy, tenant_acls);
         admit_will(broker, &identity, &mut connect)?;
-        let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
-        if has_stored_password {
-            broker.users.lock().insert(identity.actor.principal.clone());
-            Reason::BadLogin.unless(cluster.broker.has_user(identity.actor.user()), "the user was removed")?;
-        }
-        claim.acquire(|| socket.may_be_abandoned()).await?;
+        let mut claim = claim_session(broker, socket, &identity, has_stored_password).await?;
+        // The claim may have waited for seconds.
+        socket.drop_late_login(&mut connect).await?;
 
         let (stored, now_ms) = (claim.stored(), cluster.now_ms());
         let must_save = stored.is_some() || connect.will.is_some() || connect.session_expiry_s > 0;
