@@ -8,12 +8,14 @@ use std::{
 };
 
 use harness::{
-    connection::{encode_request, frame},
     requests::alter_request,
     wait::{TIMEOUT, until},
 };
 use rustix::process::Signal;
-use tidemark_client::wire::devices::{ManageDevicesRequest, REGISTRY_TOPIC};
+use tidemark_client::{
+    KafkaError,
+    wire::devices::{ManageDevicesRequest, REGISTRY_TOPIC},
+};
 
 use super::lost_controller::freeze_controller;
 use crate::{brokers::ThreeBrokers, program::cli};
@@ -99,24 +101,21 @@ fn it_gives_up_a_change_of_devices_that_had_begun_before_its_freeze() {
     assert!(!cli(three.broker(frozen), "tenant list").success().contains("late"));
 }
 
+/// Like librdkafka after a timeout, the client keeps its connection.
 #[test]
-fn it_passes_no_request_to_the_controller_whose_client_has_left() {
+fn it_passes_no_change_to_the_controller_that_has_waited_through_its_freeze() {
     let three = ThreeBrokers::start();
     await_whole_cluster(&three);
     three.run(&["topic", "create", "t"]).success();
-    let frozen = three.controller() % 3 + 1;
-    let [mut leaving, mut waiting] = [(); 2].map(|()| three.broker(frozen).connect());
-    let set = |key| alter_request((2, "t"), key, Some("7654321"));
-    three.broker(frozen).signal(Signal::STOP);
-    leaving.send(&frame(&encode_request(&set("retention.ms"), 1, 1))).unwrap();
-    let patient = std::thread::spawn(move || waiting.ask(&set("segment.ms"), 1).responses[0].error_code);
-    await_fence(&three, frozen);
-    three.broker(frozen).signal(Signal::CONT);
-    // A frozen machine gets the end of a connection only when the client's machine sends it again.
-    sleep(LEASE / 10);
-    drop(leaving);
-    assert_eq!(patient.join().unwrap(), 0);
-    await_whole_cluster(&three);
-    let is_set = |key| cli(three.broker(frozen), &format!("topic config get t {key}")).success().contains("7654321");
-    assert_eq!(["retention.ms", "segment.ms"].map(is_set), [false, true]);
+    let controller = three.controller();
+    let frozen = three.broker(controller % 3 + 1);
+    let mut client = frozen.connect();
+    frozen.signal(Signal::STOP);
+    let old = std::thread::spawn(move || client.ask(&alter_request((2, "t"), "segment.ms", Some("1111111")), 1));
+    await_fence(&three, controller % 3 + 1);
+    cli(three.broker(controller), "topic config set t segment.ms=2222222").success();
+    frozen.signal(Signal::CONT);
+    assert_eq!(old.join().unwrap().responses[0].error_code, KafkaError::NOT_CONTROLLER);
+    cli(frozen, "topic config set t retention.ms=3333333").success();
+    assert!(cli(three.broker(controller), "topic config get t segment.ms").success().contains("2222222"));
 }

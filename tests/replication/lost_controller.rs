@@ -4,7 +4,10 @@ use harness::{
     requests::{create_request, metadata_request},
     wait::until,
 };
-use kafka_protocol::messages::{BrokerId, create_topics_request::CreatableReplicaAssignment};
+use kafka_protocol::{
+    error::ResponseError,
+    messages::{BrokerId, create_topics_request::CreatableReplicaAssignment},
+};
 use rustix::process::Signal;
 
 use crate::{brokers::ThreeBrokers, program::cli};
@@ -59,7 +62,7 @@ fn it_refuses_nothing_from_its_old_image_when_it_wakes() {
     until("another controller deletes the topic", || cli(other, "topic delete t").code == Some(0));
     frozen.signal(Signal::CONT);
     let created = created.join().unwrap();
-    assert_eq!(created.error_code, 0, "{created:?}");
+    assert_eq!(created.error_code, ResponseError::NotController.code(), "{created:?}");
 }
 
 #[test]

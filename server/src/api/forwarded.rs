@@ -47,24 +47,23 @@ pub(super) struct ControllerRequest {
 }
 
 impl ControllerRequest {
-    /// Waits for the controller's response. The connection drops this if its client has left, such as during a freeze.
+    /// Waits for the controller's response.
     pub(super) fn action(self) -> HandlerAction {
-        HandlerAction::Exclusive(Box::pin(async move {
-            if self.context.connection.listener.is_some() && !READING_APIS.contains(&self.api.key) {
-                self.context.broker.controller.liveness().outlast_doubt().await;
-            }
-            self.response().await
-        }))
+        HandlerAction::Exclusive(Box::pin(self.response()))
     }
 
     /// Returns the controller's response, or this broker's NOT_CONTROLLER after the timeout or when it sends the client away.
     pub(super) async fn response(self) -> Result<Reply, String> {
         let wait_ms = self.timeout_ms.clamp(*WAIT_MS.start(), *WAIT_MS.end());
-        let deadline = Instant::now() + Duration::from_millis(wait_ms.unsigned_abs().into());
+        let begun = Instant::now();
+        let deadline = begun + Duration::from_millis(wait_ms.unsigned_abs().into());
         let controller = self.context.broker.controller.clone();
         let mut impaired = pin!(controller.liveness().until_next(|view| view.own.impairment.is_some()));
         let mut hint = None;
         loop {
+            if self.may_undo_newer_change(begun) {
+                return self.handle_locally().await;
+            }
             let role = controller.role();
             let last = match (role, hint.take()) {
                 (Role::Alone | Role::Active { .. }, _) => {
@@ -102,6 +101,14 @@ impl ControllerRequest {
                 () = sleep(RETRY) => {}
             }
         }
+    }
+
+    /// Whether the client may have given this change up, and made a newer one at another broker. Its connection does not tell,
+    /// because librdkafka keeps that open after a timeout. A broker that is still the controller has missed no change.
+    fn may_undo_newer_change(&self, begun: Instant) -> bool {
+        let is_change_from_outside =
+            self.context.connection.listener.is_some() && !READING_APIS.contains(&self.api.key);
+        is_change_from_outside && self.context.broker.controller.liveness().may_be_given_up_since(begun)
     }
 
     /// A change waits even for a replaced controller, which may have made it. Its repetition could then fail.

@@ -66,7 +66,7 @@ impl Liveness {
 
     /// Holds a change back while it may have waited through a freeze, so that the end of its connection can arrive first.
     /// An impaired broker does not wait, because its clients must try another.
-    pub async fn outlast_doubt(&self) {
+    async fn outlast_doubt(&self) {
         let doubt = async {
             while self.may_be_given_up_since(Instant::now()) && self.own().impairment.is_none() {
                 sleep(DOUBT_POLL_INTERVAL).await;
