@@ -96,6 +96,7 @@ fn a_login_that_was_left_during_a_freeze_deletes_no_session_and_publishes_no_wil
     let leave = |packets: &[Vec<u8>]| Mqtt::open(frozen.port("mqtt")).unwrap().send(&packets.concat());
     let with_will = |id| Connect { id, will: Some(("gone", 0)), ..Connect::default() }.encode();
     leave(&[with_will("sleeper")]);
+    leave(&[with_will("sleeper"), packet(0xE0, &[])]);
     leave(&[with_will("hasty"), Message::new(0, "b", "sent").encode(false)]);
     resume(healthy, "sleeper").subscribed("a", 1).disconnect();
     client(healthy).publish("a", "waits");

@@ -188,7 +188,7 @@ impl Socket {
     }
 
     /// Keeps a login from acting for a client that has left while the broker was away, and may have a newer session by now.
-    /// A client that has sent more than CONNECT has not waited for a response, so it loses only its will.
+    /// A client that has published without waiting for a response loses only its will.
     pub async fn drop_late_login(&mut self, connect: &mut packet::Connect) -> Result {
         if !self.was_held_up() {
             return Ok(());
@@ -196,9 +196,11 @@ impl Socket {
         let reading =
             async { while self.stream.input.len() < HEAD_BYTES && poll_fn(|context| self.poll_read(context)).await {} };
         let _ = timeout(END_NOTICED_WITHIN, reading).await;
-        connect.will.take_if(|_| self.has_ended);
-        Reason::Unavailable
-            .unless(!self.has_ended || !self.stream.input.is_empty(), "the client has left while the broker was away")
+        if !self.has_ended {
+            return Ok(());
+        }
+        connect.will = None;
+        Reason::Unavailable.unless(has_publish(&self.stream.input), "the client has left while the broker was away")
     }
 
     fn was_held_up(&self) -> bool {
@@ -237,6 +239,17 @@ impl Socket {
         let _ = poll_fn(|context| Poll::Ready(self.poll_flush(context))).await;
         self.stream.close(&mut self.out.bytes).await;
     }
+}
+
+/// Whether one of the packets in these bytes is a PUBLISH.
+fn has_publish(mut bytes: &[u8]) -> bool {
+    while let Ok(Some(len)) = packet::packet_len(bytes) {
+        if published_name(bytes).is_some() {
+            return true;
+        }
+        bytes = bytes.get(len..).unwrap_or_default();
+    }
+    false
 }
 
 /// Returns as much of the name as the bytes have, if they begin a PUBLISH.
