@@ -8,7 +8,7 @@ use std::{
 };
 
 use harness::{
-    requests::alter_request,
+    requests::{alter_request, metadata_request},
     wait::{TIMEOUT, until},
 };
 use rustix::process::Signal;
@@ -111,11 +111,14 @@ fn it_passes_no_change_to_the_controller_that_has_waited_through_its_freeze() {
     let frozen = three.broker(controller % 3 + 1);
     let mut client = frozen.connect();
     frozen.signal(Signal::STOP);
-    let old = std::thread::spawn(move || client.ask(&alter_request((2, "t"), "segment.ms", Some("1111111")), 1));
+    let old = std::thread::spawn(move || {
+        let refused = client.ask(&alter_request((2, "t"), "segment.ms", Some("1111111")), 1);
+        (refused.responses[0].error_code, client.ask(&metadata_request("t"), 9).controller_id.0 as usize)
+    });
     await_fence(&three, controller % 3 + 1);
     cli(three.broker(controller), "topic config set t segment.ms=2222222").success();
     frozen.signal(Signal::CONT);
-    assert_eq!(old.join().unwrap().responses[0].error_code, KafkaError::NOT_CONTROLLER);
+    assert_eq!(old.join().unwrap(), (KafkaError::NOT_CONTROLLER, controller));
     cli(frozen, "topic config set t retention.ms=3333333").success();
     assert!(cli(three.broker(controller), "topic config get t segment.ms").success().contains("2222222"));
 }

@@ -106,9 +106,7 @@ impl ControllerRequest {
     /// Whether the client may have given this change up, and made a newer one at another broker. Its connection does not tell,
     /// because librdkafka keeps that open after a timeout. A broker that is still the controller has missed no change.
     fn may_undo_newer_change(&self, begun: Instant) -> bool {
-        let is_change_from_outside =
-            self.context.connection.listener.is_some() && !READING_APIS.contains(&self.api.key);
-        is_change_from_outside && self.context.broker.controller.liveness().may_be_given_up_since(begun)
+        !READING_APIS.contains(&self.api.key) && self.context.may_be_given_up_since(begun)
     }
 
     /// A change waits even for a replaced controller, which may have made it. Its repetition could then fail.

@@ -4,6 +4,7 @@
 //! all clients, because it may have partitions without another replica, and an operator needs its report.
 
 use kafka_protocol::protocol::Encodable;
+use tokio::time::Instant;
 
 use super::{
     context::RequestContext,
@@ -14,6 +15,11 @@ impl RequestContext {
     /// Whether this broker leaves its work to the others.
     pub(super) fn is_impaired(&self) -> bool {
         self.broker.controller.liveness().own().impairment.is_some()
+    }
+
+    /// Whether a client outside the brokers may have given up what it began at `begun`, and gone to another broker.
+    pub(super) fn may_be_given_up_since(&self, begun: Instant) -> bool {
+        self.connection.listener.is_some() && self.broker.controller.liveness().may_be_given_up_since(begun)
     }
 
     /// Responds to a search for leaders. An impaired broker then closes the connection, if others may know better.

@@ -1,6 +1,7 @@
 //! Descriptions of brokers and partitions that several responses share.
 
 use kafka_protocol::{error::ResponseError, messages::BrokerId, protocol::StrBytes};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
@@ -44,9 +45,15 @@ pub(super) fn endpoint(context: &RequestContext, broker: &metadata::Broker) -> O
 }
 
 /// The controller id for responses. As in Kafka, any live broker will do because all forward, so this is the local one.
-/// An impaired broker names none, which also tells Tidemark's client that its metadata may be old.
-pub(super) fn controller_id(context: &RequestContext) -> BrokerId {
-    BrokerId(if context.is_impaired() { metadata::NO_BROKER } else { context.broker.node_id })
+/// An impaired broker names none, which also tells Tidemark's client that its metadata may be old. One that forwards no
+/// changes at the moment names the real controller.
+pub(super) fn controller_id(context: &RequestContext, image: &Image) -> BrokerId {
+    if context.is_impaired() {
+        return BrokerId(metadata::NO_BROKER);
+    }
+    let real = context.broker.controller.active_controller().filter(|_| context.may_be_given_up_since(Instant::now()));
+    let listed = real.filter(|real| brokers(context, image).any(|broker| broker.id == *real));
+    BrokerId(listed.unwrap_or(context.broker.node_id))
 }
 
 /// A partition's leader and replicas, as responses report them.

@@ -63,7 +63,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
         .with_error_message(None)
         .with_endpoint_type(BROKERS)
         .with_cluster_id(text(image.cluster_id()))
-        .with_controller_id(controller_id(context))
+        .with_controller_id(controller_id(context, &image))
         .with_brokers(brokers.collect())
         .with_cluster_authorized_operations(operations);
     let response = match wants_mirrors {

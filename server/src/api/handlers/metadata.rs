@@ -185,7 +185,7 @@ fn response(
     MetadataResponse::default()
         .with_brokers(brokers.collect())
         .with_cluster_id(Some(text(image.cluster_id())))
-        .with_controller_id(controller_id(context))
+        .with_controller_id(controller_id(context, image))
         .with_topics(topics)
         .with_cluster_authorized_operations(cluster_operations)
 }
