@@ -131,6 +131,7 @@ impl<'a> Relay<'a> {
             (OffsetReset::Earliest, self.is_in_core.then_some(COMMIT_INTERVAL));
         (config.limits.isolation, config.limits.wait_max) = (Isolation::ReadCommitted, Duration::from_secs(20));
         let mut consumer = Consumer::assign(cluster.client.clone(), partitions.clone(), config);
+        let mut is_first_round = true;
         loop {
             let event = tokio::select! {
                 biased;
@@ -142,7 +143,7 @@ impl<'a> Relay<'a> {
             match event {
                 Some(ConsumerEvent::Records(first)) => tokio::select! {
                     biased;
-                    passed = self.pass_on(&mut consumer, first) => passed?,
+                    passed = self.pass_on(&mut consumer, first, std::mem::take(&mut is_first_round)) => passed?,
                     () = turn.ended().then(|()| sleep(FINISH_WITHIN)) => return Ok(()),
                 },
                 Some(ConsumerEvent::Missed(missed)) if !missed.precedes_first_record() => {
@@ -158,7 +159,7 @@ impl<'a> Relay<'a> {
         }
     }
 
-    async fn pass_on(&self, consumer: &mut Consumer, first: Fetched) -> Result {
+    async fn pass_on(&self, consumer: &mut Consumer, first: Fetched, is_first_round: bool) -> Result {
         let mut all = Vec::new();
         if self.is_in_core {
             // The next poll returns the same error.
@@ -195,7 +196,8 @@ impl<'a> Relay<'a> {
         if has_lost {
             self.identity.services.cluster.broker.await_recorded_losses().await;
         }
-        if self.is_in_core { Ok(()) } else { Ok(consumer.commit().await?) }
+        // Without any committed offset, a successor would begin at the start of the log, and notice no deletion.
+        if self.is_in_core && !is_first_round { Ok(()) } else { Ok(consumer.commit().await?) }
     }
 
     fn item(&self, Fetched { topic, partition, .. }: &Fetched, record: &Record) -> Option<Item> {
