@@ -165,6 +165,12 @@ impl ThreeBrokers {
         })
     }
 
+    /// Waits until another broker has logged that it has fenced this one. All three must have been started.
+    pub fn await_fence(&self, id: usize) {
+        let line = format!("it is fenced broker_id={id}");
+        until(&line, || (1..=3).any(|other| other != id && self.broker(other).printed().contains(&line)));
+    }
+
     /// Returns the broker that leads the metadata's log.
     pub fn controller(&self) -> usize {
         let status = self.run(&["cluster", "status"]).success();

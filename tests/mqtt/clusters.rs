@@ -70,9 +70,7 @@ fn a_broker_that_wakes_takes_no_session_that_it_cannot_keep() {
     let [mut given_up, mut waiting] = [(); 2].map(|()| Mqtt::open(frozen.port("mqtt")).unwrap());
     given_up.send(&Connect::persistent("moved").encode());
     let mut moved = resume(healthy, "moved").subscribed("a", 1);
-    until("the broker is fenced", || {
-        [2, 3].iter().any(|id| three.broker(*id).printed().contains("it is fenced broker_id=1"))
-    });
+    three.await_fence(1);
     waiting.send(&Connect::persistent("waiting").encode());
     frozen.signal(Signal::CONT);
     let accepted = waiting.read().filter(|(_, body)| body[1] == 0).map(|_| waiting);
@@ -100,9 +98,7 @@ fn a_login_that_was_left_during_a_freeze_deletes_no_session_and_publishes_no_wil
     leave(&[with_will("hasty"), Message::new(0, "b", "sent").encode(false)]);
     resume(healthy, "sleeper").subscribed("a", 1).disconnect();
     client(healthy).publish("a", "waits");
-    until("the broker is fenced", || {
-        [2, 3].iter().any(|id| three.broker(*id).printed().contains("it is fenced broker_id=1"))
-    });
+    three.await_fence(1);
     frozen.signal(Signal::CONT);
     until("the cluster is whole", || crate::program::cli(healthy, "cluster status --check").code == Some(0));
     resume(healthy, "sleeper").gets("waits");

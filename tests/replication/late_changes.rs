@@ -23,11 +23,6 @@ use crate::{brokers::ThreeBrokers, program::cli};
 /// The shortest freeze that counts.
 const LEASE: Duration = Duration::from_secs(1);
 
-fn await_fence(three: &ThreeBrokers, frozen: usize) {
-    let line = format!("it is fenced broker_id={frozen}");
-    until(&line, || (1..=3).any(|id| three.broker(id).printed().contains(&line)));
-}
-
 fn await_whole_cluster(three: &ThreeBrokers) {
     until("the cluster is whole", || cli(three.broker(1), "cluster status --check").code == Some(0));
 }
@@ -69,7 +64,7 @@ fn it_gives_up_an_http_change_that_had_begun_before_its_freeze() {
     begun.write_all(head.as_bytes()).unwrap();
     let mut lines = BufReader::new(begun).lines().map(Result::unwrap).filter(|line| !line.is_empty());
     assert_eq!(lines.next().unwrap(), "HTTP/1.1 100 Continue");
-    await_fence(&three, freeze_controller(&three));
+    three.await_fence(freeze_controller(&three));
     frozen.signal(Signal::CONT);
     assert!(lines.next().unwrap().starts_with("HTTP/1.1 503"));
     assert!(lines.any(|line| line.contains("given this change up")));
@@ -115,7 +110,7 @@ fn it_passes_no_change_to_the_controller_that_has_waited_through_its_freeze() {
         let refused = client.ask(&alter_request((2, "t"), "segment.ms", Some("1111111")), 1);
         (refused.responses[0].error_code, client.ask(&metadata_request("t"), 9).controller_id.0 as usize)
     });
-    await_fence(&three, controller % 3 + 1);
+    three.await_fence(controller % 3 + 1);
     cli(three.broker(controller), "topic config set t segment.ms=2222222").success();
     frozen.signal(Signal::CONT);
     assert_eq!(old.join().unwrap(), (KafkaError::NOT_CONTROLLER, controller));
