@@ -61,15 +61,13 @@ impl ControllerRequest {
         let mut impaired = pin!(controller.liveness().until_next(|view| view.own.impairment.is_some()));
         let mut hint = None;
         loop {
-            if self.may_undo_newer_change(begun) {
-                return self.handle_locally().await;
-            }
-            let role = controller.role();
+            let (role, may_be_old) = (controller.role(), self.may_undo_newer_change(begun));
             let last = match (role, hint.take()) {
                 (Role::Alone | Role::Active { .. }, _) => {
                     let finished = timeout_at(deadline + FINISH, self.handle_locally()).await;
                     Some(finished.map_err(|_| format!("{} timed out on the controller", self.api.name))??)
                 }
+                _ if may_be_old => None,
                 (Role::Observer { leader: None }, None) => None,
                 (Role::Observer { leader: Some(leader) }, None) | (Role::Observer { .. }, Some(leader)) => {
                     match timeout_at(deadline, self.ask(leader)).await {
@@ -90,7 +88,7 @@ impl ControllerRequest {
                 return Ok(reply);
             }
             // The client has a better chance at another broker.
-            if Instant::now() >= deadline || controller.liveness().own().is_out_of_service {
+            if may_be_old || Instant::now() >= deadline || controller.liveness().own().is_out_of_service {
                 return self.handle_locally().await;
             }
             tokio::select! {
