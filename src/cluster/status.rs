@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_report_and_the_check_ask_for_a_start_only_if_a_broker_is_missing() {
+    fn the_report_and_the_check_ask_for_a_broker_only_if_one_is_missing() {
         for is_fenced in [false, true] {
             let broker = Broker { id: 1, host: String::new(), port: 0, rack: None };
             let broker = BrokerState {
@@ -335,9 +335,11 @@ mod tests {
             let mut report = Vec::new();
             print(&state, &mut report, false).unwrap();
             for text in [String::from_utf8(report).unwrap(), state.concerns().remove(0).message] {
-                assert_eq!(text.contains("start the missing brokers"), is_fenced, "{text}");
+                assert_eq!(text.contains("bring the missing brokers back"), is_fenced, "{text}");
                 assert_eq!(text.contains("all brokers run"), !is_fenced, "{text}");
             }
+            let allows_a_return = state.concerns().iter().any(|one| one.message.contains("has only just returned"));
+            assert_eq!(allows_a_return, is_fenced, "a fence does not show that the process has ended");
         }
     }
 }

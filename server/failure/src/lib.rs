@@ -179,7 +179,7 @@ impl From<ClientError> for Failure {
                 failure.next("repeat the command; if it changes something, check first whether the broker has done that")
             }
             ClientError::Timeout { .. } => failure.next(
-                "check the network; a broker also answers only once more than half of its cluster's voters are up, and its log says what it waits for; if their disks are lost: `tidemark cluster recover`",
+                "check the network, and whether the broker is frozen; a broker also answers only once more than half of its cluster's voters are up, and its log says what it waits for; if their disks are lost: `tidemark cluster recover`",
             ),
             _ => match error.kafka_error().and_then(advice) {
                 Some(next) => failure.next(next),

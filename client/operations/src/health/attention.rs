@@ -23,7 +23,7 @@ impl ClusterState {
     pub fn advice_for_stuck_partitions(&self) -> &'static str {
         match self.brokers.iter().all(BrokerState::is_up) {
             true => "all brokers run, so check again when an election has had a few seconds",
-            false => "start the missing brokers",
+            false => "bring the missing brokers back",
         }
     }
 
@@ -53,7 +53,7 @@ impl ClusterState {
                 continue;
             } else if one.is_fenced || !(has_answered || self.is_denied) {
                 let state = if one.is_fenced {
-                    "is down; start it, or drain and remove it"
+                    "is down, or has only just returned; if it does not run, start it, or drain and remove it"
                 } else {
                     "does not answer; check its process, and the network to it"
                 };
