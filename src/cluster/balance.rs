@@ -103,7 +103,7 @@ impl Balance {
                 "broker {} is not up, so the cluster cannot be balanced",
                 down.broker.id
             ))
-            .next("start it, or drain and remove it"));
+            .next("`tidemark cluster status --check` says why; bring the broker back, or drain and remove it"));
         }
         warn_of_old_brokers(&state);
         let plan = Plan::balance(&state);
