@@ -35,4 +35,5 @@ mod replay;
 mod replication;
 mod security;
 mod single_broker;
+mod small_box;
 mod wire;

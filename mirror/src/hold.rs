@@ -1,9 +1,13 @@
 //! Tells a source how far topics with `tidemark.hold.until.mirrored` are copied, which releases their records. Each mode
 //! decides when, because each report is a metadata commit at the source.
 
-use std::collections::{HashMap, VecDeque};
+use std::{
+    collections::{HashMap, VecDeque},
+    time::Duration,
+};
 
 use tidemark_client::{Admin, ClientError};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::permission::{PermissionContext, Side};
@@ -20,6 +24,7 @@ pub(crate) struct Holds {
 #[derive(Debug, Default)]
 struct HeldTopic {
     reported: Option<(Uuid, Vec<i64>)>,
+    reported_at: Option<Instant>,
     unreported_bytes: u64,
     error: Option<String>,
 }
@@ -55,13 +60,23 @@ impl Holds {
         held.unreported_bytes
     }
 
+    /// Whether the source may overrate the copy, or enough bytes and enough time have passed since the last report.
+    pub fn is_news(&self, topic: &str, offsets: &[i64], bytes: u64, pause: Duration) -> bool {
+        let Some((held, (_, reported))) = self.topics.get(topic).and_then(|held| Some((held, held.reported.as_ref()?)))
+        else {
+            return true;
+        };
+        let has_grown = held.unreported_bytes >= bytes && held.reported_at.is_none_or(|at| at.elapsed() >= pause);
+        has_grown || held.error.is_some() || reported.iter().zip(offsets).any(|(reported, now)| now < reported)
+    }
+
     /// Queues a report unless the source has these offsets already. Without offsets, it holds all records again.
     pub fn report(&mut self, topic: &str, id: Uuid, offsets: Vec<i64>) {
         let (held, report) = (self.topics.entry(topic.to_owned()).or_default(), Some((id, offsets.clone())));
         if held.reported == report && held.error.is_none() {
             return;
         }
-        (held.reported, held.unreported_bytes) = (report, 0);
+        (held.reported, held.reported_at, held.unreported_bytes) = (report, Some(Instant::now()), 0);
         match self.queue.iter_mut().find(|queued| queued.id == id) {
             Some(queued) => queued.offsets = offsets,
             None => self.queue.push_back(Release { topic: topic.to_owned(), id, offsets }),

@@ -72,6 +72,7 @@ impl Status {
         let state = ClusterState::settled(&client.admin(), &client.with_own_connections().admin()).await?;
         if !self.json {
             note_single_replicas(&state);
+            state.notes().iter().for_each(|note| output::note(&format!("note: {note}")));
         }
         if self.check {
             return self.report(&state, concerns_of_link(client, &state).await);

@@ -5,6 +5,7 @@ use std::io::Write;
 use clap::Args;
 use indicatif::DecimalBytes;
 use serde_json::json;
+use tidemark_client::wire::broker::days;
 use tidemark_link::{
     EdgeDescription, EdgeState, Health, Knock, Overview, Uplink,
     settings::{SettingsState, SiteSettings},
@@ -65,7 +66,8 @@ fn skew(edge: &EdgeDescription) -> Option<String> {
 }
 
 fn free_disk(health: &Health) -> Option<String> {
-    health.free_bytes.map(|bytes| DecimalBytes(bytes).to_string())
+    let full_in = health.disk_full_in_days.map(|whole| format!(", full in {}", days(whole.saturating_mul(86_400))));
+    health.free_bytes.map(|bytes| format!("{}{}", DecimalBytes(bytes), full_in.unwrap_or_default()))
 }
 
 #[derive(Debug, Args)]

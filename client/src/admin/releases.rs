@@ -25,6 +25,12 @@ pub struct BrokerDescription {
     pub traffic: BrokerTraffic,
     /// The free bytes of its disk that records cannot use.
     pub reserve_bytes: i64,
+    /// The seconds until its disk is full, if that fills up.
+    #[doc(hidden)]
+    pub disk_full_in_s: Option<u64>,
+    /// What an operator may want to know, although it is no problem.
+    #[doc(hidden)]
+    pub notes: Vec<String>,
 }
 
 impl Admin {
@@ -45,6 +51,8 @@ impl Admin {
                 is_cordoned: response.is_cordoned,
                 traffic: response.traffic,
                 reserve_bytes: response.reserve_bytes,
+                disk_full_in_s: u64::try_from(response.disk_full_in).ok().and_then(|seconds| seconds.checked_sub(1)),
+                notes: response.notes,
             })
         })
         .await

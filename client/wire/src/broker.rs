@@ -33,6 +33,12 @@ fields! {
         traffic: BrokerTraffic,
         /// The free bytes of its disk that records cannot use.
         reserve_bytes: i64,
+        /// The seconds until its disk is full, plus 1. It is 0 if the disk does not fill up.
+        #[doc(hidden)]
+        disk_full_in: i64 [since 1],
+        /// What an operator may want to know, although it is no problem.
+        #[doc(hidden)]
+        notes: Vec<String> [since 1],
     }
 
     /// The totals of a broker since its start.
@@ -80,6 +86,9 @@ pub mod kind {
     pub const EXPIRED_RECORDS: &str = "expired-records";
     /// The disk is nearly full, so the broker rejects records.
     pub const DISK: &str = "disk";
+    /// The disk will be full within a week.
+    #[doc(hidden)]
+    pub const DISK_FILLING: &str = "disk-filling";
     /// Partitions of this broker could not be created.
     pub const MISSING_PARTITIONS: &str = "missing-partitions";
     /// Offsets are damaged, and the broker does not serve them.
@@ -136,6 +145,16 @@ pub mod kind {
     }
 }
 
+/// Writes the time until a disk is full.
+#[doc(hidden)]
+pub fn days(seconds: u64) -> String {
+    match seconds / 86_400 {
+        0 => "less than a day".to_owned(),
+        1 => "1 day".to_owned(),
+        days => format!("{days} days"),
+    }
+}
+
 impl BrokerProblem {
     /// Returns a problem of a [`kind`].
     pub fn new(kind: &str, message: impl Into<String>) -> Self {
@@ -144,8 +163,8 @@ impl BrokerProblem {
 }
 
 exchanges! {
-    30020 "DescribeBroker": DescribeBrokerRequest => DescribeBrokerResponse;
+    30020 "DescribeBroker" up to 1: DescribeBrokerRequest => DescribeBrokerResponse;
 }
 
 /// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 1] = [(DescribeBrokerRequest::KEY, 0, 0)];
+pub const VERSIONS: [(i16, i16, i16); 1] = [(DescribeBrokerRequest::KEY, 0, 1)];

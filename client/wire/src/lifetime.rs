@@ -25,6 +25,8 @@ pub struct Rule {
     pub topic_key: Option<&'static str>,
     /// The value if nobody has chosen one.
     pub built_in: &'static str,
+    /// The value in a cluster that has begun below level 3, if that is another.
+    pub before_level_3: Option<&'static str>,
     /// Whether a return to the built-in value can delete what is stored already.
     pub guards_history: bool,
     /// Whether the value that keeps more also changes new records, so that one file must not decide it.
@@ -33,7 +35,7 @@ pub struct Rule {
 }
 
 const fn rule(key: &'static str, built_in: &'static str, order: Order) -> Rule {
-    Rule { key, topic_key: None, built_in, guards_history: false, needs_majority: false, order }
+    Rule { key, topic_key: None, built_in, before_level_3: None, guards_history: false, needs_majority: false, order }
 }
 
 /// The age at which records expire.
@@ -60,6 +62,11 @@ pub const TIERED_TOPICS: Rule = rule("tidemark.remote.topics", "", Order::MoreIt
 pub const DELETE_DELAY: Rule = rule("tidemark.remote.delete.delay.ms", "86400000", Order::Higher);
 /// How long a deletion can be undone.
 pub const UNDO_MS: Rule = rule("tidemark.undo.ms", "86400000", Order::Higher);
+/// Whether a full disk may cost records whose retention nobody has chosen.
+pub const DISK_FULL: Rule = Rule {
+    before_level_3: Some("refuse"),
+    ..rule("tidemark.disk.full", "auto", Order::Word("refuse")).of("tidemark.disk.full")
+};
 
 /// All these settings.
 pub static RULES: &[Rule] = &[
@@ -77,6 +84,7 @@ pub static RULES: &[Rule] = &[
     TIERED_TOPICS,
     DELETE_DELAY,
     UNDO_MS,
+    DISK_FULL,
 ];
 
 /// Returns the topic settings that must follow a topic's records into another cluster, each with its rule.

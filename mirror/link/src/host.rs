@@ -114,6 +114,12 @@ pub trait Host: Send + Sync {
     /// Returns the free bytes on the broker's disk.
     fn free_bytes(&self) -> Option<u64>;
 
+    /// Returns the whole days until that disk is full, if it fills up.
+    #[doc(hidden)]
+    fn disk_full_in_days(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns the machine's time in milliseconds since 1970, even if it is known to be wrong.
     fn machine_ms(&self) -> i64;
 

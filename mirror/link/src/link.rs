@@ -126,6 +126,12 @@ impl Link {
         self.edge.withholds(topic)
     }
 
+    /// Whether this edge has a link to its core at the moment.
+    #[doc(hidden)]
+    pub fn is_connected_to_core(&self) -> bool {
+        self.edge.is_connected()
+    }
+
     /// Returns the metrics as Prometheus text.
     pub fn metrics(&self) -> String {
         let overview = Overview { uplink: self.edge.uplink(), ..self.of_core() };

@@ -5,7 +5,6 @@ use std::sync::{Arc, atomic::Ordering};
 use tidemark_client::{
     Client, Environment, admin::TopicListing, cluster::TopicMetadata, wire::own_topics::is_carried_table,
 };
-use uuid::Uuid;
 
 use super::{
     links::{CopyHandle, Links},
@@ -76,10 +75,6 @@ impl Topic {
     /// Whether both come from the same claim.
     pub fn has_claim_of(&self, other: &Self) -> bool {
         (&self.copy, self.claimed_at) == (&other.copy, other.claimed_at)
-    }
-    /// Returns the id of the source topic, if that holds records until they are mirrored.
-    pub fn held_id(&self) -> Option<Uuid> {
-        self.settings.hold_bytes().and(self.source.id)
     }
 
     /// Whether the source still has this topic, and no more partitions in it.

@@ -25,6 +25,7 @@ use super::{
     bound::{self, BoundPorts},
     connector::LocalClients,
     devices,
+    disk::DiskKeeper,
     gateway_ports::GatewayPorts,
     health,
     http::{self, StartingPort},
@@ -56,7 +57,7 @@ pub struct Assembly {
     mirror: Option<EmbeddedMirror>,
     optional_ports: Vec<(&'static str, SocketAddr)>,
     devices: (Arc<DeviceService>, mpsc::UnboundedReceiver<Box<DeviceRequest>>),
-    /// Resolves when the edge link and the optional ports have stopped.
+    /// Resolves when the edge link, the optional ports and the work on the disk have stopped.
     link: BoxFuture<'static, ()>,
     edges: Option<SocketAddr>,
     metrics_page: MetricsPage,
@@ -110,6 +111,8 @@ pub async fn assemble(
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
     let losses = probe.losses.clone();
+    let history = mqtt.as_ref().map(|(mqtt, _)| mqtt.history());
+    let keeper = DiskKeeper::new(probe.clone(), link.running.clone(), history, of_devices.topics.clone());
     let this = ThisBroker::new(&node, &config, clients.clone(), machine.clock.clone(), link.running.clone(), losses);
     let devices = (DeviceService::new(Arc::new(this), of_devices), node.device_requests());
     let gateway = GatewayPorts { node: &node, config: &config, clients: &clients, stopped: &stopped };
@@ -139,6 +142,7 @@ pub async fn assemble(
     if let Some(amqp) = amqp {
         link = join(link, amqp.start(&gateway, devices.0.clone(), router).await?).map(drop).boxed();
     }
+    let link = join(link, keeper.run(stopped.clone()).boxed()).map(drop).boxed();
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
         None => None,

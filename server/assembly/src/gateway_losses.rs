@@ -1,4 +1,4 @@
-//! The losses that MQTT, AMQP and the devices have met, until the metadata has them.
+//! The losses that MQTT, AMQP, the devices and a full disk have met, until the metadata has them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -77,6 +77,14 @@ impl GatewayLosses {
         let since = waiting.get(&loss.id).map_or_else(Instant::now, |(_, since)| *since);
         waiting.insert(loss.id.clone(), (loss, since));
         self.added.notify_one();
+    }
+
+    /// Like [`Self::add`], for records that no earlier loss with this id has counted. It chooses the version.
+    pub fn add_more(&self, loss: Loss) {
+        let waiting = self.waiting.lock().get(&loss.id).map(|(one, _)| one.version);
+        let stored =
+            self.state.image().losses().of_edge("").iter().find(|one| one.id == loss.id).map(|one| one.version);
+        self.add(Loss { version: waiting.max(stored).unwrap_or(0) + 1, ..loss });
     }
 
     /// Returns the time from which the oldest loss has waited that the metadata can take.

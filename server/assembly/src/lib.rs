@@ -6,7 +6,8 @@
 //! link, and `link_host` gives it the broker. `devices` and `mqtt` run on `local_broker`. `probe` says whether the
 //! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
 //! `mosquitto.conf`. `store` writes the recovery points, and `managed` applies the settings from a core. `outage` sends
-//! clients away from a broker that cannot serve, and `repair` plans the moves that replace an absent one.
+//! clients away from a broker that cannot serve, and `repair` plans the moves that replace an absent one. `disk`
+//! frees space on a nearly full disk.
 
 mod amqp;
 mod assembly;
@@ -21,6 +22,7 @@ mod connector;
 #[doc(hidden)]
 pub mod dead_letters;
 mod devices;
+mod disk;
 mod gateway_losses;
 mod gateway_ports;
 mod health;

@@ -196,6 +196,10 @@ impl Host for LinkHost {
         self.broker.free_bytes()
     }
 
+    fn disk_full_in_days(&self) -> Option<u64> {
+        Some(self.probe.state.partitions().disk_full_in()?.as_secs() / 86_400)
+    }
+
     fn machine_ms(&self) -> i64 {
         self.machine.clock.read().machine_ms
     }

@@ -5,7 +5,9 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tidemark_bridge_http::BridgeConfig;
 use tidemark_devices::DeviceService;
-use tidemark_mqtt::{HEADER_BYTES, Incoming, MosquittoConfig, MosquittoListener, MqttConfig, MqttOptions, Rules};
+use tidemark_mqtt::{
+    HEADER_BYTES, Incoming, MosquittoConfig, MosquittoListener, MqttConfig, MqttOptions, Rules, SharedHistory,
+};
 use tidemark_server::{
     api::MqttRequest,
     config::{self, ConfigError, OptionalPort, PortKind, mqtt_connections_max},
@@ -129,11 +131,16 @@ impl EmbeddedMqtt {
                 host_name: rustix::system::uname().nodename().to_string_lossy().into_owned(),
                 connector: machine.network.connector(),
                 bridges,
+                history: SharedHistory::default(),
             };
             let login_required = bridge::login_required(settings, "tidemark.mqtt.login.required")?;
             let origins = origins(http);
             Ok(Some(Self { config: read(settings)?, options, login_required, ports, listeners, origins }))
         })
+    }
+
+    pub fn history(&self) -> SharedHistory {
+        self.options.history.clone()
     }
 
     /// The result resolves when the connections have stored their sessions after the stop.

@@ -50,6 +50,12 @@ impl TopicTemplate {
         is_valid.then(|| Self { prefix: prefix.to_owned(), is_shared: rest.is_empty() })
     }
 
+    /// Whether a topic, or the source of a copy, has commands or their responses.
+    #[doc(hidden)]
+    pub fn has_commands(&self, topic: &str) -> bool {
+        topic.contains(&[&self.prefix, COMMAND].concat())
+    }
+
     /// Returns the topics that a tenant has where its devices log in.
     pub(crate) fn all_of(&self, tenant: &str, has_plain_mqtt: bool) -> Vec<(String, Settings)> {
         let own = [TELEMETRY, EVENT, RESPONSE, COMMAND]

@@ -50,4 +50,7 @@ pub struct MqttOptions {
     pub host_name: String,
     /// Opens the connections of bridges.
     pub connector: Connector,
+    /// Lets the program ask which messages sessions wait for.
+    #[doc(hidden)]
+    pub history: crate::SharedHistory,
 }

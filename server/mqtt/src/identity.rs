@@ -58,6 +58,10 @@ pub(crate) fn scope_of(principal: &str) -> &str {
     principal.rfind('/').filter(|_| principal.starts_with(DEVICE)).map_or("", |slash| &principal[..=slash])
 }
 
+pub(crate) fn tenant_of(principal: &str) -> Option<&str> {
+    principal.strip_prefix(DEVICE)?.split('/').next()
+}
+
 pub(crate) fn bridge_actor() -> Actor {
     Actor { principal: BRIDGE.into(), address: Ipv4Addr::LOCALHOST.into() }
 }
@@ -77,7 +81,7 @@ impl Services {
 impl Identity {
     pub fn new(services: Arc<Services>, actor: &Actor, client_id: String) -> Self {
         let user = if *actor.principal == *ANONYMOUS { "" } else { actor.user() };
-        let tenant = actor.principal.strip_prefix(DEVICE).and_then(|rest| rest.split('/').next());
+        let tenant = tenant_of(&actor.principal);
         let user = if tenant.is_some() { user.rsplit('/').next().unwrap_or_default() } else { user };
         let sender = Sender { client_id: client_id.clone().into(), user: user.to_owned().into() };
         let mut access = Access::new(services.cluster.clone(), actor.clone(), client_id);

@@ -8,6 +8,7 @@
 //! | `bridge`, `sites` | exchange messages with other MQTT brokers, and with edges or a core |
 //! | `connection`, `hono` | one task for each client: that of an ordinary broker, or that of Hono's adapter |
 //! | `login`, `file_logins` | the logins of users and of devices, and those of a `mosquitto.conf` |
+//! | `history` | tells a nearly full disk which messages sessions wait for |
 //! | `broker` | what the connections share, and the end of a session |
 //! | `sys`, `clients`, `totals` | the figures below `$SYS`, and what they count |
 //! | `session` | stored sessions and their owners |
@@ -28,6 +29,7 @@ mod delivery;
 mod file_logins;
 mod former_rules;
 pub mod fuzz;
+mod history;
 mod hono;
 mod identity;
 mod login;
@@ -56,6 +58,8 @@ mod totals;
 
 pub use admin::Request;
 pub use config::{MqttConfig, MqttOptions};
+#[doc(hidden)]
+pub use history::{Awaited, SharedHistory};
 pub use mosquitto::{BridgeConfig, Class, Finding, ListenerTls, MosquittoConfig, MosquittoListener};
 pub use name::{is_filter, overlap};
 pub use packet::HEADER_BYTES;

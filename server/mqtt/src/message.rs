@@ -63,6 +63,26 @@ pub(crate) fn name_of(record: &Record) -> Option<&str> {
         .filter(|name| name::is_name(name) && !name::is_reserved(name))
 }
 
+/// What the headers of a stored record say.
+pub(crate) struct Glance<'a> {
+    pub name: Option<&'a [u8]>,
+    /// Whether a client of MQTT has published it.
+    pub is_of_client: bool,
+    pub is_qos0: bool,
+    pub is_retained: bool,
+}
+
+pub(crate) fn glance_at<'a>(record: &tidemark_record::Record<'a>) -> Glance<'a> {
+    let header =
+        |name: &str| record.headers().find(|header| header.name == name.as_bytes()).and_then(|header| header.value);
+    Glance {
+        name: header(TOPIC).or(record.key),
+        is_of_client: header(CLIENT).is_some(),
+        is_qos0: header(QOS) == Some(b"0"),
+        is_retained: header(RETAIN) == Some(b"true"),
+    }
+}
+
 impl Message {
     /// The approximate memory that the message takes.
     pub fn size(&self) -> usize {

@@ -64,6 +64,7 @@ pub fn serve_with(
     Box::pin(async move {
         let broker = Broker::start(Arc::new(Services::new(cluster, config, options)));
         let (services, local) = (&broker.services, &broker.services.cluster.broker);
+        services.options.history.attach(&broker);
         let file_logins = FileLogins::start(broker.clone(), ports.iter().flat_map(|port| &port.settings));
         let (sites, bridges) = (Sites::start(broker.clone()), Bridges::start(broker.clone()).await);
         let parts =

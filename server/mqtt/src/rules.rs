@@ -74,6 +74,11 @@ impl Rules {
         self.0.iter().any(|rule| rule.topic == topic)
     }
 
+    /// Returns the pattern of each rule's topics.
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter(|rule| rule.topic != DENIED).map(|rule| rule.target("#").topic)
+    }
+
     /// Returns the pattern of each topic that a rule divides by `{user}`, and the filter with `%u` that confines in the same
     /// way. In both, `*` stands for a level that becomes a part of the topic's name.
     pub(crate) fn with_users(&self) -> impl Iterator<Item = (String, String)> {

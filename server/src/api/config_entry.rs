@@ -64,7 +64,8 @@ impl<'a> BrokerSources<'a> {
     fn synonyms(&self, key: &str) -> Vec<Synonym> {
         let known = broker_setting(key).filter(|known| known.name == key);
         let in_force = self.fixed.in_force.get(key).map(String::as_str);
-        let default = in_force.or_else(|| known?.default);
+        let former = Rule::find(key).and_then(|rule| self.image.former_built_in(rule));
+        let default = in_force.or(former).or_else(|| known?.default);
         let of_files = match Rule::find(key) {
             Some(rule) => self.image.static_default(rule, self.node_id, self.fixed),
             None => self.fixed.fixed.get(key).cloned(),

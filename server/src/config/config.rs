@@ -6,6 +6,7 @@ use super::{
     LinkSettings, authorization,
     cluster::ClusterConfig,
     connections,
+    disk::SEGMENTS_PER_SNAPSHOT,
     error::ConfigError,
     groups,
     mirror::MirrorSettings,
@@ -201,8 +202,6 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
     })
 }
 
-/// The log before a snapshot is deleted in whole segments, so a segment must be smaller than the snapshot interval.
-const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 const METRICS_NAMES: usize = 200;
 
 #[cfg(test)]

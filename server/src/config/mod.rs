@@ -8,6 +8,7 @@ mod cluster;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod config;
 mod connections;
+mod disk;
 mod error;
 mod groups;
 mod link;

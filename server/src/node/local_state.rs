@@ -15,7 +15,7 @@ use crate::{
     group::{FetchOffsets, ListFilter},
     liveness::Liveness,
     metadata::Image,
-    partition::Partition,
+    partition::{Partition, Partitions},
 };
 
 /// Reads the broker's state without waiting.
@@ -130,6 +130,12 @@ impl LocalState {
     /// Returns the losses that nobody has acknowledged.
     pub fn open_losses(&self) -> Vec<Loss> {
         self.0.open_losses()
+    }
+
+    /// Returns the partitions of this broker.
+    #[doc(hidden)]
+    pub fn partitions(&self) -> Arc<Partitions> {
+        self.0.partitions.clone()
     }
 
     /// Returns this broker's replica of a partition.

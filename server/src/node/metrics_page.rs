@@ -57,7 +57,13 @@ impl Node {
         );
         let total = gauge("tidemark_disk_total_bytes", "size of the disk of the data directory");
         let pending = gauge("tidemark_disk_pending_milliseconds", "time that the oldest unfinished sync has taken");
+        let full_in =
+            gauge("tidemark_disk_full_in_seconds", "time until the disk is full, or -1 if it does not fill up");
+        let early = "records that were deleted before their retention had ended, because the disk was nearly full";
+        let early = registry.counter("tidemark_records_deleted_early_total", early, &[]);
         move || {
+            full_in.set(partitions.disk_full_in().map_or(-1, |left| left.as_secs() as i64));
+            early.raise_to(partitions.deleted_early());
             pending.set(storage.disk_watch().pending().as_millis() as i64);
             failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
             broker.upgrade().inspect(|broker| sample(broker, &registry));

@@ -24,7 +24,7 @@ use crate::{
     os::{blocking::off_runtime, clock::Clock, descriptors, disk::SharedDisk, network::Listener, random::Random},
     partition::{self, Partitions},
     queue::Queues,
-    raft::{MetaProperties, ReplicaKind, Storage, StorageConfig, StorageError},
+    raft::{DiskSizes, MetaProperties, ReplicaKind, Storage, StorageConfig, StorageError},
     tasks::TaskKind,
     tiering::{self, Tiering},
     transport::Dependencies,
@@ -87,6 +87,7 @@ impl Node {
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
+        let config = &config.fitted_to(off_runtime(|| DiskSizes::measure(&disk, &config.storage.dir)));
         let storage = off_runtime(|| open_storage(disk.clone(), config, &clock, &random))?;
         let stop = watch::Sender::new(false);
         reload_keys(&config.security, &clock, &registry, &stop);

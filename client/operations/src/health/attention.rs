@@ -2,7 +2,10 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use tidemark_client::wire::{broker::kind, own_topics::is_state};
+use tidemark_client::wire::{
+    broker::{days, kind},
+    own_topics::is_state,
+};
 
 use super::{BrokerState, ClusterState, PartitionState};
 
@@ -87,6 +90,25 @@ impl ClusterState {
         all
     }
 
+    /// Returns the whole days until a broker's disk is full, if it fills up.
+    #[doc(hidden)]
+    pub fn disk_full_in_days(&self, broker: i32) -> Option<u64> {
+        Some(self.description(broker)?.disk_full_in_s? / 86_400)
+    }
+
+    /// Returns what an operator may want to know, although it needs no attention.
+    #[doc(hidden)]
+    pub fn notes(&self) -> Vec<String> {
+        let of_brokers =
+            self.descriptions.0.keys().filter_map(|id| Some((id, self.description(*id)?))).flat_map(|(id, own)| {
+                let is_problem = own.problems.iter().any(|one| [kind::DISK, kind::DISK_FILLING].contains(&&*one.kind));
+                let full_in = own.disk_full_in_s.filter(|_| !is_problem).map(days);
+                let forecast = full_in.map(|days| format!("at the present rate, the disk will be full in {days}"));
+                forecast.into_iter().chain(own.notes.iter().cloned()).map(move |note| format!("broker {id}: {note}"))
+            });
+        of_brokers.collect()
+    }
+
     fn names_of(&self, is_meant: fn(&PartitionState) -> bool) -> Option<String> {
         let meant = || self.partitions.iter().filter(|one| is_meant(one));
         let example = meant().min_by_key(|one| is_state(&one.topic))?;
@@ -103,10 +125,9 @@ impl ClusterState {
             let release =
                 self.descriptions.newest().and_then(|own| own.releases.iter().find(|release| release.broker_id == id));
             (row["drained"], row["version"]) = (self.is_drained(id).into(), release.map(|own| &*own.release).into());
-            row["disk"] = one
-                .disk
-                .map(|(free, total)| json!({"log_bytes": one.bytes, "free_bytes": free, "total_bytes": total}))
-                .into();
+            let full_in_days = self.disk_full_in_days(id);
+            let disk = |(free, total): (i64, i64)| json!({"log_bytes": one.bytes, "free_bytes": free, "total_bytes": total, "full_in_days": full_in_days});
+            row["disk"] = one.disk.map(disk).into();
             let traffic = self.description(id).map(|own| &own.traffic);
             row["traffic"] = traffic
                 .map(|own| json!({"records_in": own.records_in, "bytes_in": own.bytes_in, "bytes_out": own.bytes_out}))

@@ -219,8 +219,8 @@ impl Edge {
     }
 }
 
-/// The free space counts as changed by a twentieth or more, and a problem if more than its figures has changed. After a
-/// budget is used up, the lag grows all the time.
+/// The free space counts as changed by a twentieth or more, the days until it ends when they have halved or doubled, and a
+/// problem if more than its figures has changed. After a budget is used up, the lag grows all the time.
 fn is_news(report: &Report, last: &Report, elapsed: Duration, is_spent: bool) -> bool {
     let [lags, lags_before] = [report, last].map(|one| [one.health.lag_up, one.health.lag_down]);
     let is_small = lags_before == [0; 2] && lags.iter().all(|lag| *lag <= SMALL_LAG.0) && elapsed < SMALL_LAG.1;
@@ -230,6 +230,7 @@ fn is_news(report: &Report, last: &Report, elapsed: Duration, is_spent: bool) ->
             health.problems.iter().map(|problem| problem.replace(|one: char| one.is_ascii_digit(), "")).collect();
         Health {
             free_bytes: None,
+            disk_full_in_days: health.disk_full_in_days.map(|days| (days + 1).ilog2().into()),
             lag_up: 0,
             lag_down: 0,
             bytes_today: None,

@@ -207,8 +207,13 @@ impl Edge {
             bytes_this_month,
             brokers_up: brokers.iter().filter(|broker| broker.is_up).count() as u64,
             free_bytes: self.site.host.free_bytes(),
+            disk_full_in_days: self.site.host.disk_full_in_days(),
             ..of_mirrors
         }
+    }
+
+    pub fn is_connected(&self) -> bool {
+        self.link.lock().is_some()
     }
 
     /// Describes the link as this broker sees it, unless the site is no edge.

@@ -1,4 +1,4 @@
-//! Stores how far a mirror has copied a topic of this cluster. `partition::hold` acts on the offsets.
+//! Stores how far a mirror has copied a topic of this cluster. A hold and a full disk act on the offsets.
 
 use uuid::Uuid;
 
@@ -7,7 +7,7 @@ use crate::metadata::MetadataRecord;
 
 impl Controller {
     /// Stores the first offset that is not mirrored yet for each partition. Offsets may decrease, because a copy can be
-    /// lost. Nothing is stored for a topic without `tidemark.hold.until.mirrored`.
+    /// lost.
     ///
     /// # Errors
     /// The topic does not exist, the offsets do not fit it, or the change could not be committed.
@@ -19,9 +19,7 @@ impl Controller {
             let problem = format!("expected at most one offset of 0 or more per partition of topic {}", topic.name);
             return Err(ControllerError::InvalidRequest(problem));
         }
-        let setting = topic.configs.get("tidemark.hold.until.mirrored");
-        let is_held = setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-        if !is_held || topic.mirrored_offsets == offsets {
+        if topic.mirrored_offsets == offsets {
             return Ok(());
         }
         self.commit(&[MetadataRecord::MirroredOffsets { topic_id, offsets }]).await

@@ -248,8 +248,9 @@ impl Controller {
         let mut image = Image::default();
         features::newest(level_max).for_each(|record| image.apply(&record));
         let repair = MetadataRecord::Repair(Repair { is_on: true, ..Repair::default() });
-        let repair = Some(repair).filter(|record| image.allows_record(record));
-        iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest(level_max)).chain(repair)
+        let choices = [repair, MetadataRecord::Defaults(crate::metadata::DefaultsRecord::NewCluster(true))];
+        let choices = choices.into_iter().filter(move |record| image.allows_record(record));
+        iter::once(MetadataRecord::Cluster { cluster_id }).chain(features::newest(level_max)).chain(choices)
     }
 }
 

@@ -151,6 +151,7 @@ impl Tiering {
             data_dir: storage.dir().to_owned(),
             bytes: config.cache_bytes,
             reserve_bytes: storage.reserve_bytes(),
+            margin_bytes: storage.free_space().sizes().margin_bytes(),
             jobs: Jobs::new("store-cache", 2),
         };
         let cache = SliceCache::new(store.clone(), of_cache, RateLimit::new(config.download_rate));

@@ -161,6 +161,11 @@ impl Retained {
         self.table.rows().range(" ".to_owned()..).count()
     }
 
+    /// Returns the offset from which a partition may have retained messages that the stored table lacks.
+    pub fn first_unstored_offset(&self, partition: PartitionId) -> i64 {
+        Window::of(&self.table.rows(), partition).map_or(i64::MAX, |window| window.offsets.end)
+    }
+
     /// Takes note that a retained message has arrived.
     pub fn admit(self: &Arc<Self>) -> Admission {
         let mut number = 0;

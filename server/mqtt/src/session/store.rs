@@ -227,6 +227,14 @@ impl SessionStore {
         }
     }
 
+    /// Like [`Self::for_each_closed`], for all stored sessions.
+    pub fn for_each(&self, mut visit: impl FnMut(&str, &str, &Bytes)) {
+        for (key, row) in rows_under(&self.table.rows(), STATE) {
+            let (principal, client_id) = key.rsplit_once('\n').unwrap_or_default();
+            visit(principal, client_id, row);
+        }
+    }
+
     /// Is notified when a row below [`BRIDGE_ROWS`] has changed.
     pub fn bridges_changed(&self) -> &Notify {
         &self.local.bridges_changed

@@ -40,6 +40,8 @@ fn describe(context: &RequestContext, broker_id: i32) -> Result<DescribeBrokerRe
     Ok(DescribeBrokerResponse {
         traffic,
         reserve_bytes: context.broker.partitions.reserve_bytes() as i64,
+        disk_full_in: context.broker.partitions.disk_full_in().map_or(0, |left| left.as_secs() as i64 + 1),
+        notes: context.broker.partitions.notes(),
         is_cordoned: image.is_cordoned(broker_id),
         error_code: NONE,
         level: image.level(),

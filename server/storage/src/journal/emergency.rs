@@ -10,7 +10,7 @@ const NAME: &str = "emergency";
 /// The size of the file, as a multiple of the first journal file's size.
 const FILES: u64 = 4;
 /// The file is created only if this multiple of its size is free, so that it does not use up space that was just freed.
-const FREE_TIMES: u64 = 64;
+const FREE_TIMES: u64 = 8;
 
 /// Creates the file if it is missing and enough space is free.
 pub(super) fn keep(disk: &SharedDisk, dir: &Path, first_file_bytes: u64) {

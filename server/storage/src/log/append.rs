@@ -251,6 +251,7 @@ impl Log {
             self.dirty.extend(index_file);
         }
         self.note(&header, frame)?;
+        self.appended_bytes += frame.len() as u64;
         Ok(AppendedFrame {
             base_offset: header.base_offset,
             last_offset: header.last_offset(),

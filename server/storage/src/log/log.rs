@@ -49,6 +49,8 @@ pub struct Log {
     pub(super) dirty: Vec<SharedFile>,
     pub(super) dirty_dir: bool,
     pub(super) size_bytes: u64,
+    /// The bytes that were appended since the log was opened.
+    pub(super) appended_bytes: u64,
     /// Producer snapshots written for checkpoints, or found at the start, oldest first.
     pub(super) checkpoint_snapshots: VecDeque<i64>,
     /// The offset of the last producer snapshot that this process passed to a checkpoint, or 0.
@@ -159,6 +161,7 @@ impl Log {
             dirty: Vec::new(),
             dirty_dir: true,
             size_bytes: 0,
+            appended_bytes: 0,
             checkpoint_snapshots: VecDeque::new(),
             snapshot_written: 0,
             snapshot_good: 0,
@@ -267,6 +270,10 @@ impl Log {
     /// Bytes of all segments.
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes
+    }
+
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.appended_bytes
     }
 
     /// Segments, the active one included.

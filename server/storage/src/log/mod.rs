@@ -68,6 +68,8 @@ pub use compact::{
     CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, Pass,
     PendingSwap, SettledMark, check_swaps,
 };
+#[doc(hidden)]
+pub use compact::{Named, Namer, Thinned, Thinning, namer};
 pub use config::{LogConfig, LogIdentity};
 pub use copy::PinnedFile;
 pub use error::{AppendError, LogError, ReadError, SequenceError};

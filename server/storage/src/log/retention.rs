@@ -257,6 +257,8 @@ impl Log {
     fn delete_first(&mut self) -> Result<(), LogError> {
         if let Some(segment) = self.segments.pop_front() {
             self.size_bytes -= u64::from(segment.size);
+            // An open file would keep its space until the next checkpoint, which syncs the removal instead.
+            self.dirty.retain(|file| !segment.is_open_as(file));
             self.remove_files(segment.base_offset)?;
         }
         Ok(())

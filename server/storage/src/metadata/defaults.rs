@@ -21,6 +21,8 @@ pub enum DefaultsRecord {
     File(i32, File),
     /// Replaces the values in force.
     InForce(File),
+    /// States whether the cluster has begun at level 3 or later.
+    NewCluster(bool),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub struct Defaults {
     pub files: BTreeMap<i32, File>,
     /// The values that have come from files, or from a backup. They stay when their brokers are gone.
     pub in_force: File,
+    /// Whether the cluster has begun at level 3 or later. An older one keeps the built-in values that it has had.
+    pub is_new_cluster: bool,
 }
 
 impl Defaults {
@@ -37,12 +41,14 @@ impl Defaults {
         match record {
             DefaultsRecord::File(broker_id, file) => _ = self.files.insert(*broker_id, file.clone()),
             DefaultsRecord::InForce(values) => self.in_force.clone_from(values),
+            DefaultsRecord::NewCluster(is_new) => self.is_new_cluster = *is_new,
         }
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = DefaultsRecord> {
         let in_force = (!self.in_force.is_empty()).then(|| DefaultsRecord::InForce(self.in_force.clone()));
-        self.files.iter().map(|(id, file)| DefaultsRecord::File(*id, file.clone())).chain(in_force)
+        let files = self.files.iter().map(|(id, file)| DefaultsRecord::File(*id, file.clone()));
+        files.chain(in_force).chain(self.is_new_cluster.then_some(DefaultsRecord::NewCluster(true)))
     }
 }
 
@@ -71,6 +77,10 @@ impl DefaultsRecord {
                 out.byte(1);
                 write_file(out, values);
             }
+            Self::NewCluster(is_new) => {
+ out.byte(2);
+ out.flag(*is_new);
+}
         }
     }
 
@@ -78,6 +88,7 @@ impl DefaultsRecord {
         match body.byte()? {
             0 => Some(Self::File(body.int()?, read_file(body)?)),
             1 => Some(Self::InForce(read_file(body)?)),
+            2 => Some(Self::NewCluster(body.flag()?)),
             _ => None,
         }
     }
@@ -99,7 +110,7 @@ impl Image {
     /// Returns what takes the place of a broker's own file.
     #[doc(hidden)]
     pub fn static_default(&self, rule: &Rule, broker_id: i32, own: &BrokerDefaults) -> Option<String> {
-        let Defaults { files, in_force } = self.defaults();
+        let Defaults { files, in_force, .. } = self.defaults();
         let stored = in_force.get(rule.key).map(String::as_str);
         let in_file = own.fixed.get(rule.key).map(|value| value.trim());
         #[cfg(any(test, feature = "test-hooks"))]
@@ -121,6 +132,12 @@ impl Image {
         rule.longest(chosen.into_iter().chain(longer))
     }
 
+    /// Returns the built-in value that an older cluster keeps, if that differs from today's.
+    #[doc(hidden)]
+    pub fn former_built_in(&self, rule: &Rule) -> Option<&'static str> {
+        rule.before_level_3.filter(|_| !self.defaults().is_new_cluster)
+    }
+
     /// Returns the value of a rule on a broker.
     #[doc(hidden)]
     pub fn default_of(&self, rule: &Rule, broker_id: i32, own: &BrokerDefaults) -> Value {
@@ -130,7 +147,10 @@ impl Image {
         }
         match self.static_default(rule, broker_id, own) {
             Some(text) => Value { text, source: ValueSource::Fixed },
-            None => Value { text: rule.built_in.to_owned(), source: ValueSource::Default },
+            None => Value {
+                text: self.former_built_in(rule).unwrap_or(rule.built_in).to_owned(),
+                source: ValueSource::Default,
+            },
         }
     }
 

@@ -193,7 +193,7 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
     /// Where its records come from, if it is or was a copy of another cluster's topic.
     pub mirror: Option<TopicMirror>,
-    /// For a topic with `tidemark.hold.until.mirrored`: the first offset that is not mirrored yet, by partition.
+    /// For a topic that has a hold or goes to the core: the first offset that is not mirrored yet, by partition.
     pub mirrored_offsets: Vec<i64>,
     /// The offset up to which the records come from a backup, by partition.
     pub restored_ends: Vec<i64>,

@@ -52,7 +52,7 @@ impl CleanerConfig {
 }
 
 /// The logs whose compaction failed, with the time of the next attempt.
-type FailureTimes = HashMap<ReplicaKey, Instant>;
+pub(super) type FailureTimes = HashMap<ReplicaKey, Instant>;
 
 impl Partitions {
     /// Compacts the logs that are due, every `log.cleaner.backoff.ms`. Never returns while the cleaner is enabled.
@@ -60,7 +60,6 @@ impl Partitions {
         if !self.config.cleaner.enabled {
             return;
         }
-        let mut failed = FailureTimes::new();
         let mut cleaner = self.cleaner.subscribe();
         loop {
             let every = Duration::from_millis(cleaner.borrow_and_update().backoff_ms.max(1));
@@ -68,17 +67,17 @@ impl Partitions {
                 // The settings have changed, so the wait starts again with the new interval.
                 continue;
             }
-            self.compact_due(&mut failed).await;
+            self.compact_due().await;
         }
     }
 
     /// Compacts every partition that is due.
-    pub(super) async fn compact_due(&self, failed: &mut FailureTimes) {
-        let now = Instant::now();
+    pub(super) async fn compact_due(&self) {
+        let (mut failed, now) = (self.compaction_failures.lock().await, Instant::now());
         failed.retain(|_, until| *until > now);
         let compacted = |partition: &Arc<Partition>| partition.settings.load().compaction.is_some();
         let partitions: Vec<Arc<Partition>> = self.all().into_iter().filter(compacted).collect();
-        if partitions.is_empty() {
+        if partitions.is_empty() || !self.config.cleaner.enabled {
             return;
         }
         // Tombstones need a trusted clock: one that is years ahead would expire all of them.
@@ -133,7 +132,7 @@ impl Partition {
     }
 
     /// On a leader, returns the first Raft index that an in-sync replica still lacks. Other replicas get a snapshot.
-    fn needed_from(&self) -> Option<u64> {
+    pub(super) fn needed_from(&self) -> Option<u64> {
         let groups = self.groups.get()?;
         let (status, in_sync) = groups.status_and_in_sync(&self.replica, self.lag_ms_max).ok()?;
         let followers = status.followers.iter().filter(|follower| in_sync.contains(&follower.node));

@@ -16,7 +16,8 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(30);
 impl Partition {
     /// Checks that the disk has space for a client's records. If not, the client's next attempt may find another leader.
     pub(super) fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
-        self.replica.check_free_space(bytes).inspect_err(|_| {
+        let checked = self.replica.check_free_space(bytes);
+        checked.or_else(|refusal| if self.may_use_reserve(bytes) { Ok(()) } else { Err(refusal) }).inspect_err(|_| {
             // Of several writes that are refused at once, only one may start a transfer.
             let mut last = self.handed_over.lock();
             if last.is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {

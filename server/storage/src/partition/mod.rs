@@ -27,9 +27,11 @@ mod damaged;
 mod dedup;
 mod dedup_load;
 mod delete_records;
+mod early;
 mod expired_arrivals;
 mod expiry_clock;
 mod fetch;
+mod forecast;
 mod groups;
 mod handover;
 mod hold;
@@ -48,6 +50,7 @@ mod reassignment;
 mod restored;
 mod retention;
 mod settings;
+mod space;
 mod throttles;
 mod tiered;
 mod undo;
@@ -78,3 +81,8 @@ pub use crate::log::{ProducerConditions, VerifiedAt};
 
 #[doc(hidden)]
 pub use crate::raft::{AbsentVoters, RaftGroups};
+#[doc(hidden)]
+pub use {
+    crate::log::{Named, Namer, Thinned, Thinning, namer},
+    early::WhenDiskFull,
+};

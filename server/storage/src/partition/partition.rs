@@ -75,6 +75,7 @@ pub struct Partition {
     /// Whether groups and queues must wait for the work that the core knows to be finished.
     pub(super) awaits_takeover: AtomicBool,
     pub(super) dedup: DedupSlot,
+    pub(super) space_use: super::space::SpaceUse,
     /// Set only if the broker has a store.
     pub(super) cache: Arc<OnceLock<Arc<SliceCache>>>,
     pub(super) manifest_turn: tokio::sync::Mutex<()>,
@@ -130,6 +131,7 @@ impl Partition {
             handed_over: Mutex::default(),
             awaits_takeover: AtomicBool::new(false),
             dedup: DedupSlot::default(),
+            space_use: Default::default(),
             cache,
             manifest_turn: tokio::sync::Mutex::default(),
             repair_turn: tokio::sync::Mutex::default(),

@@ -4,19 +4,28 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     path::PathBuf,
-    sync::{Arc, OnceLock, atomic::Ordering},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU32, AtomicU64, Ordering},
+    },
 };
 
 use tidemark_system::{Mutex, RwLock};
-use tidemark_wire::{lifetime::CLEANER, own_topics::is_reserved};
+use tidemark_wire::{
+    edge::PRIORITY,
+    lifetime::{CLEANER, RETENTION_BYTES, RETENTION_MS, Rule},
+    own_topics::{is_reserved, is_state},
+};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::{
-    compaction::CleanerConfig,
+    compaction::{CleanerConfig, FailureTimes},
     damaged::Orphans,
+    early::WhenDiskFull,
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
+    forecast::Samples,
     intake::Intake,
     leadership::RoleChanges,
     partition::{Partition, Shared},
@@ -24,7 +33,10 @@ use super::{
     settings::PartitionSettings,
 };
 use crate::{
-    metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
+    metadata::{
+        Image, PartitionInfo, Topic, TopicSettings,
+        topic_config::{BrokerDefaults, ValueSource},
+    },
     os::{blocking::off_runtime, clock::Clock},
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Role, Storage, StorageError},
     remote::SliceCache,
@@ -108,6 +120,13 @@ pub struct Partitions {
     pub(super) storage: Arc<Storage>,
     /// The cleaner's settings, including dynamic changes.
     pub(super) cleaner: watch::Sender<CleanerConfig>,
+    /// The logs whose compaction has failed. The lock is held during a compaction, because only one may run.
+    pub(super) compaction_failures: tokio::sync::Mutex<FailureTimes>,
+    /// The largest segment that suits the disk.
+    pub(super) segment_bytes_max: AtomicU32,
+    /// The records that a full disk has cost.
+    pub(super) deleted_early: AtomicU64,
+    pub(super) samples: Samples,
     pub(super) topics: RwLock<ByTopic>,
     metadata_log: Arc<Partition>,
     /// Recovered replicas that no image has claimed yet; empty after [`Self::start`].
@@ -165,6 +184,8 @@ impl Partitions {
             Some(replica) => replica,
             None => storage.create_replica(key, METADATA_DIR, settings.log, metadata)?,
         };
+        let sizes = recovered.values().filter_map(|one| one.with_log(crate::log::Log::size_bytes).ok());
+        storage.free_space().note_own_bytes(sizes.sum());
         let (metadata_roles, groups) = (Arc::<RoleChanges>::default(), Arc::default());
         let roles = metadata_roles.clone();
         storage.protect(&replica);
@@ -186,6 +207,10 @@ impl Partitions {
             cleaner: watch::Sender::new(config.cleaner),
             set_aside: off_runtime(|| SetAside::open(&storage, clock.clone())),
             retention_applied: Notify::new(),
+            compaction_failures: Default::default(),
+            segment_bytes_max: storage.free_space().sizes().segment_bytes().into(),
+            deleted_early: AtomicU64::new(0),
+            samples: Samples::default(),
             config,
             expiry,
             clock,
@@ -288,6 +313,18 @@ impl Partitions {
         }
     }
 
+    /// Gives all partitions their settings again, after something outside the metadata has changed.
+    pub(super) fn configure_again(&self) {
+        off_runtime(|| {
+            let (_creation_lock, image) = (self.missing.lock(), self.set_aside.image.load_full());
+            for topic in image.topics() {
+                let settings = Arc::new(self.settings_of(topic, &image));
+                let local = (0..topic.partitions.len() as i32).filter_map(|index| self.get(topic.id, index));
+                local.for_each(|partition| partition.configure(settings.clone()));
+            }
+        });
+    }
+
     /// Returns the topic of each partition that could not be created for lack of disk space or file descriptors.
     pub(super) fn missing(&self) -> Vec<Arc<Topic>> {
         // The lock is held while files are created.
@@ -330,6 +367,21 @@ impl Partitions {
         }
         settings.damaged_slices.clone_from(&topic.damaged_slices);
         settings.is_internal = is_reserved(&topic.name);
+        settings.is_state = is_state(&topic.name);
+        settings.has_priority = topic.configs.get(PRIORITY).is_some_and(|priority| priority.trim() != "normal");
+        let (node_id, defaults) = (self.config.node_id, &self.config.broker_defaults);
+        let is_chosen = |rule: &Rule| {
+            rule.topic_key.is_some_and(|key| topic.configs.contains_key(key))
+                || image.default_of(rule, node_id, defaults).source != ValueSource::Default
+        };
+        settings.when_disk_full = WhenDiskFull::of(&resolved, is_chosen(&RETENTION_MS) || is_chosen(&RETENTION_BYTES));
+        let has_segment_size = topic.configs.contains_key("segment.bytes")
+            || image.broker_config(node_id, "log.segment.bytes").is_some()
+            || defaults.fixed.contains_key("log.segment.bytes");
+        // The size that one of Tidemark's own topics has is only an upper limit.
+        if settings.is_state || !has_segment_size {
+            settings.fit_segments(self.segment_bytes_max.load(Ordering::Relaxed));
+        }
         settings.follow_restore(topic, image.restore());
         settings.is_copy = topic.is_read_only();
         let announced = topic.offset_maps.values().filter(|map| settings.is_copy && map.announced_end > 0);

@@ -2,12 +2,23 @@
 
 use std::time::Duration;
 
-use tidemark_wire::broker::{BrokerProblem, kind};
+use tidemark_wire::{
+    broker::{BrokerProblem, days, kind},
+    edge::EDGE_TOPIC,
+    lifetime,
+    mqtt::DEFAULT_TOPIC,
+    own_topics::MQTT_SESSIONS,
+};
 
 use super::partitions::Partitions;
+use crate::metadata::topic_config::ValueSource;
 
-const DISK_FULL: &str =
-    "the disk is nearly full, so the broker rejects records; free up space or shorten the retention";
+const DISK_FULL: &str = "the disk is nearly full, so the broker rejects records";
+const LET_HISTORY_GO: &str = "`tidemark cluster config set tidemark.disk.full=auto` lets old records make room if they are \
+                              MQTT's or the core has them, and nobody has chosen their retention";
+/// A disk that refuses records sooner is a problem, once its growth has been seen for `OBSERVED_MIN`.
+const FILLING_WITHIN: Duration = Duration::from_secs(7 * 86_400);
+const OBSERVED_MIN: Duration = Duration::from_secs(3600);
 
 const DAMAGED: &str = "records on its disk are damaged, and it does not serve them; its log names them";
 
@@ -21,7 +32,8 @@ impl Partitions {
         let now = self.clock.read();
         let problems = [
             (kind::CLOCK, now.is_behind().then(|| self.describe_wrong_clock(now))),
-            (kind::DISK, self.storage.lacks_space().then(|| DISK_FULL.to_owned())),
+            (kind::DISK, self.storage.lacks_space().then(|| format!("{DISK_FULL}; {}", self.advice_for_space()))),
+            (kind::DISK_FILLING, self.describe_filling()),
             (kind::SLOW_DISK, self.describe_slow_disk(SLOW_SYNC)),
             (kind::DAMAGE, (self.storage.damage_count() > 0).then(|| DAMAGED.to_owned())),
             (kind::EXPIRED_RECORDS, self.describe_expired_arrivals()),
@@ -30,6 +42,44 @@ impl Partitions {
         let problem =
             |(kind, message): (&str, Option<String>)| Some(BrokerProblem { kind: kind.to_owned(), message: message? });
         problems.into_iter().filter_map(problem).collect()
+    }
+
+    fn advice_for_space(&self) -> String {
+        let other = if self.awaits_choice() { format!(", or {LET_HISTORY_GO}") } else { String::new() };
+        format!("free up space or shorten the retention{other}")
+    }
+
+    /// Whether a cluster from an earlier release has history that could give way, if its operator allowed that.
+    fn awaits_choice(&self) -> bool {
+        let image = self.set_aside.image.load();
+        let rule = image.default_of(&lifetime::DISK_FULL, self.config.node_id, &self.config.broker_defaults);
+        let has_history =
+            [DEFAULT_TOPIC, MQTT_SESSIONS.name, EDGE_TOPIC].iter().any(|name| image.topic(name).is_some());
+        has_history && rule.source == ValueSource::Default && rule.text != lifetime::DISK_FULL.built_in
+    }
+
+    fn describe_filling(&self) -> Option<String> {
+        let forecast = self.forecast(|partition| !partition.gives_way()).filter(|_| !self.free_space().was_low())?;
+        (forecast.full_in < FILLING_WITHIN && forecast.observed >= OBSERVED_MIN).then(|| {
+            let days = days(forecast.full_in.as_secs());
+            format!(
+                "the disk will be full in {days}, and the broker will then reject records; {}",
+                self.advice_for_space()
+            )
+        })
+    }
+
+    /// Returns what an operator may want to know about the disk, although it is no problem.
+    #[doc(hidden)]
+    pub fn notes(&self) -> Vec<String> {
+        let deleted = Some(self.deleted_early()).filter(|records| *records > 0).map(|records| {
+            format!(
+                "the disk is too small for the retention, so {records} records have been deleted early since the start"
+            )
+        });
+        let advice =
+            self.awaits_choice().then(|| format!("a full disk will make the broker reject records; {LET_HISTORY_GO}"));
+        deleted.into_iter().chain(advice).collect()
     }
 
     /// Describes a disk whose syncs take longer than `limit`.

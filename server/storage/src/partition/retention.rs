@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{clock_history::SegmentTimes, partition::Partition, partitions::Partitions};
-use crate::{os::cached::when_cached, raft::Role};
+use crate::{log::LogConfig, os::cached::when_cached, raft::Role};
 
 /// How often partitions are checked against `tidemark.hold.bytes` for `drop-oldest`.
 const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,6 +17,7 @@ impl Partitions {
         let retention = async {
             loop {
                 self.remember_time(false);
+                self.keep_samples();
                 tokio::time::sleep(every).await;
                 self.apply_retention().await;
             }
@@ -36,6 +37,21 @@ impl Partitions {
                 tracing::warn!(%topic_id, partition = index, start, "tidemark.hold.bytes is exceeded: deleting unmirrored records");
                 self.set_expired_aside(&partition, start, self.expiry_ms(), |_, timestamp_ms| timestamp_ms).await;
                 partition.delete_before(start).await;
+            }
+        }
+    }
+
+    /// Applies `retention.bytes` where a partition has a segment too many, unless the operator has chosen when retention runs.
+    #[doc(hidden)]
+    pub async fn apply_size_limits(&self) {
+        if self.config.broker_defaults.fixed.contains_key("log.retention.check.interval.ms") {
+            return;
+        }
+        for partition in self.all() {
+            let LogConfig { retention_bytes, segment_bytes, .. } = partition.settings.load().log;
+            let limit = u64::try_from(retention_bytes).map(|bytes| bytes + u64::from(segment_bytes));
+            if limit.is_ok_and(|limit| partition.size_bytes() >= limit) {
+                partition.retain(self, self.expiry_ms(), &partition.segment_times()).await;
             }
         }
     }
@@ -81,13 +97,15 @@ impl Partition {
         }
     }
 
-    async fn delete_before(&self, start: i64) {
-        let Ok(moved) = self.move_log_start(start) else { return };
+    /// Returns false if the log start offset could not be moved.
+    pub(super) async fn delete_before(&self, start: i64) -> bool {
+        let Ok(moved) = self.move_log_start(start) else { return false };
         // Members of a Raft group delete their files after the commit. Waiting for a group without a majority would
         // block the other partitions.
         if matches!(self.role(), Role::Solo { .. }) {
             // This fails only if the journal has failed, which stops the broker.
             let _ = moved.low_watermark().await;
         }
+        true
     }
 }

@@ -3,7 +3,7 @@
 
 use tidemark_record::Compression;
 
-use super::{TierSettings, hold::Hold};
+use super::{TierSettings, early::WhenDiskFull, hold::Hold};
 use crate::{
     log::{CompactionConfig, LogConfig},
     metadata::{DamagedSlices, TopicSettings, TopicUndo, topic_config::BATCH_BYTES_MAX},
@@ -15,6 +15,9 @@ const VOLATILE_BYTES_MAX: i64 = 64 << 20;
 const VOLATILE_SEGMENTS: i64 = 4;
 /// Held records are spread over at least this many segments, because only whole segments are deleted.
 const HOLD_SEGMENTS: u64 = 4;
+/// `retention.bytes` is spread over this many segments, unless they would then be smaller than the second number.
+const RETAINED_SEGMENTS: u64 = 8;
+const RETAINED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 
 /// `compression.type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +89,14 @@ pub struct PartitionSettings {
     pub is_copy: bool,
     /// Whether the topic's name begins with two underscores.
     pub is_internal: bool,
+    /// Whether the topic has state instead of users' records.
+    #[doc(hidden)]
+    pub is_state: bool,
+    /// Whether `tidemark.link.priority` is high.
+    #[doc(hidden)]
+    pub has_priority: bool,
+    #[doc(hidden)]
+    pub when_disk_full: WhenDiskFull,
     /// Whether retention waits until the operator has confirmed a restore.
     pub is_retention_paused: bool,
     /// The offset up to which the records come from a backup, by partition.
@@ -112,6 +123,13 @@ impl PartitionSettings {
         // A restored topic is new to its producers, which may begin their sequences again.
         let restored_ms = self.undo.origin.as_ref().map(|origin| origin.finished_ms);
         self.was_copy.then(|| now_ms.saturating_sub(self.log.producer_id_expiration_ms)).max(restored_ms)
+    }
+
+    /// Makes the segments small enough for the disk and for `retention.bytes`, because only whole ones are deleted.
+    pub(super) fn fit_segments(&mut self, of_disk: u32) {
+        let limit = u64::try_from(self.log.retention_bytes).ok().filter(|_| self.log.deletes && self.tier.is_none());
+        let of_limit = limit.map_or(u64::MAX, |bytes| (bytes / RETAINED_SEGMENTS).max(RETAINED_SEGMENT_BYTES_MIN));
+        self.log.segment_bytes = self.log.segment_bytes.min(of_disk).min(of_limit.try_into().unwrap_or(u32::MAX));
     }
 
     /// Builds the settings from those of the topic and the broker's `producer.id.expiration.ms`.
@@ -172,6 +190,9 @@ impl PartitionSettings {
             deletes: settings.deletes,
             is_copy: false,
             is_internal: false,
+            is_state: false,
+            has_priority: false,
+            when_disk_full: WhenDiskFull::Keep,
             is_retention_paused: false,
             restored_ends: Vec::new(),
             restored_epoch: 0,

@@ -28,6 +28,7 @@ use crate::{
 };
 
 mod by_keys;
+mod full_disk;
 mod lagging;
 mod mirrored;
 mod recreated;
@@ -453,7 +454,7 @@ async fn nothing_is_compacted_by_a_clock_that_jumped() {
         }
         let before = partition.size_bytes();
         fixture.clock.set(NOW + years * 365 * 86_400_000);
-        fixture.partitions.compact_due(&mut Default::default()).await;
+        fixture.partitions.compact_due().await;
         assert_eq!(partition.size_bytes() < before, shrinks, "{years} years ahead");
     }
 }

@@ -42,6 +42,7 @@ pub use error::{ReplicaError, StorageError};
 pub use node_id::NodeId;
 pub use replica::{BatchPosition, Durability, Replica};
 pub use role::Role;
+pub(crate) use storage::free_space::ReserveUser;
 pub use storage::{
     CLOCK_FILE, Misdated, StoredClock,
     compaction::{CompactionOrder, CompactionTotals},
@@ -49,3 +50,5 @@ pub use storage::{
     meta_properties::{MetaProperties, random_id, random_incarnation},
     survivor::{ReplicaSummary, SoleVoter},
 };
+#[doc(hidden)]
+pub use storage::{free_space::FreeSpace, sizes::DiskSizes};

@@ -25,7 +25,7 @@ use super::{
     node_id::NodeId,
     replacement::Replacement,
     role::Role,
-    storage::{bypass::BypassState, directory::Shared},
+    storage::{bypass::BypassState, directory::Shared, free_space::FreeSpace},
 };
 use crate::{
     journal::{Completion, JournalError, JournalFailure, ReplicaId},
@@ -315,6 +315,10 @@ impl Replica {
             Durability::Volatile => Ok(()),
             _ => self.shared.check_free_space(bytes),
         }
+    }
+
+    pub(crate) fn free_space(&self) -> &FreeSpace {
+        &self.shared.free_space
     }
 
     /// Runs a closure on the log under the read lock, which blocks appends.

@@ -45,7 +45,7 @@ const FILES_MAX: u64 = 1024;
 const MEMORY_BYTES: u32 = 40 << 20;
 /// Every download counts as this large at least, which limits the connections.
 const REQUEST_BYTES_MIN: u32 = 1 << 20;
-/// The cache leaves the disk while that has less than this much above its reserve.
+/// The cache leaves the disk while that has less than this much, or less than its margin, above its reserve.
 const MARGIN_BYTES: u64 = 128 << 20;
 const SPACE_POLL: Duration = Duration::from_millis(10);
 const UNUSED_MAX: Duration = Duration::from_secs(600);
@@ -77,6 +77,9 @@ pub struct CacheConfig {
     pub bytes: u64,
     /// `tidemark.disk.reserve.bytes`.
     pub reserve_bytes: u64,
+    /// The free space above the reserve that the broker tries to keep.
+    #[doc(hidden)]
+    pub margin_bytes: u64,
     /// Checks and writes the downloads.
     pub jobs: Jobs,
 }
@@ -184,8 +187,9 @@ impl SliceCache {
 
     /// Whether the disk will soon refuse producers.
     pub fn lacks_space(&self) -> bool {
-        let CacheConfig { disk, data_dir, reserve_bytes, .. } = &self.config;
-        disk.free_space(data_dir).is_ok_and(|free| free < reserve_bytes.saturating_add(MARGIN_BYTES))
+        let CacheConfig { disk, data_dir, reserve_bytes, margin_bytes, .. } = &self.config;
+        let wanted = reserve_bytes.saturating_add(MARGIN_BYTES.max(*margin_bytes));
+        disk.free_space(data_dir).is_ok_and(|free| free < wanted)
     }
 
     /// Looks an entry up, and begins its download if it is new. `check` returns `None` for damaged bytes.

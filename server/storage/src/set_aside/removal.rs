@@ -12,8 +12,6 @@ use super::{
     set_aside::{Entry, SetAside},
 };
 
-/// Entries leave a tenth of the disk free above its reserve, or this much if that is less.
-const MARGIN_BYTES_MAX: u64 = 1 << 30;
 /// The topic of a restore that was given up is set aside within this time, and then makes room for its sources.
 const COPY_WAIT_MS: u64 = 60_000;
 
@@ -23,8 +21,7 @@ fn unless_gone(removed: io::Result<()>) -> io::Result<()> {
 
 impl SetAside {
     pub(super) fn has_room_for(&self, bytes: u64) -> bool {
-        let margin = (self.disk.total_space(&self.data_dir).unwrap_or(0) / 10).min(MARGIN_BYTES_MAX);
-        self.disk.free_space(&self.data_dir).unwrap_or(u64::MAX) >= self.reserve_bytes.saturating_add(margin + bytes)
+        self.space.lacking_bytes(bytes) == 0
     }
 
     /// Whether a committed record has ended an entry.

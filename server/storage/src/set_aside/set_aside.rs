@@ -24,7 +24,7 @@ use crate::{
         disk::{OpenMode, SharedDisk},
         jobs::Jobs,
     },
-    raft::Storage,
+    raft::{FreeSpace, Storage},
 };
 
 const FOLDER: &str = "set-aside";
@@ -63,7 +63,7 @@ impl Entry {
 pub struct SetAside {
     pub(super) disk: SharedDisk,
     pub(super) data_dir: PathBuf,
-    pub(super) reserve_bytes: u64,
+    pub(super) space: Arc<FreeSpace>,
     pub(super) clock: Clock,
     /// It has one thread, so a listing waits for the positions that are being written.
     pub(super) jobs: Jobs,
@@ -82,7 +82,7 @@ impl SetAside {
         let own = Self {
             disk: storage.direct_disk.clone(),
             data_dir: storage.dir().to_owned(),
-            reserve_bytes: storage.reserve_bytes(),
+            space: storage.free_space().clone(),
             clock,
             jobs: Jobs::new("set-aside", 1),
             entries: Mutex::default(),
@@ -178,6 +178,6 @@ impl SetAside {
         for ((topic_id, _), bytes) in largest {
             by_id.entry(topic_id).and_modify(|topic| topic.largest_bytes += i64::from(bytes));
         }
-        free_bytes.saturating_sub(self.reserve_bytes)
+        free_bytes.saturating_sub(self.space.reserve_bytes)
     }
 }

@@ -86,8 +86,9 @@ async fn no_record_above_the_level_reaches_the_log() {
     let (controller, log) = crate::controller::tests::controller().await;
     let level = |level| MetadataRecord::FeatureLevel { name: TIDEMARK_VERSION.into(), level };
     let capacity = MetadataRecord::BrokerCapacity { broker_id: 1, replicas_max: 5 };
-    // The broker has stored its file and the state of the repair, which no cluster at this level has.
-    controller.commit(&[MetadataRecord::Repair(Default::default())]).await.unwrap();
+    // The broker has stored its file, its age and the state of the repair, which no cluster at this level has.
+    let old = MetadataRecord::Defaults(crate::metadata::DefaultsRecord::NewCluster(false));
+    controller.commit(&[MetadataRecord::Repair(Default::default()), old]).await.unwrap();
     controller.commit(&[MetadataRecord::UnregisterBroker { broker_id: controller.node_id() }, level(0)]).await.unwrap();
     let written = log.0.lock().len();
     let refused = controller.commit(std::slice::from_ref(&capacity)).await.unwrap_err();

@@ -123,7 +123,8 @@ impl Shared {
         for file in freed {
             // A file that is in its first use has none.
             let _ = self.disk.remove_file(&former::path_beside(&file.path));
-            if file.len < self.config.file_bytes_max || self.lock().spare.len() + renamed.len() >= SPARE_FILES_MAX {
+            // A larger file has held one large record, or is from a time when the directory had more room.
+            if file.len != self.config.file_bytes_max || self.lock().spare.len() + renamed.len() >= SPARE_FILES_MAX {
                 at(&file.path, self.disk.remove_file(&file.path))?;
                 continue;
             }

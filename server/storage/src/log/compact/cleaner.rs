@@ -14,6 +14,7 @@ use super::{
     retain::{FilterResult, Remainder, Rules, holds_keys},
     source::{Pace, Source},
     swap::CleanedSegment,
+    thin::{Sieve, Thinned},
     transactions::Transactions,
 };
 use crate::os::random::Random;
@@ -45,6 +46,7 @@ impl std::ops::AddAssign for CompactionStats {
 pub struct Pass<'a> {
     plan: &'a CompactionPlan,
     map: OffsetMap,
+    sieve: Option<Sieve<'a>>,
     transactions: Transactions,
     /// The map knows all keys of dirty records below this offset.
     covered: i64,
@@ -66,8 +68,11 @@ impl<'a> Pass<'a> {
     ) -> Result<Self, CompactionError> {
         let (map, stats) = (OffsetMap::new(map_bytes, random), CompactionStats::default());
         let transactions = Transactions::new(&plan.aborted);
-        let mut pass = Self { plan, map, transactions, covered: plan.first_dirty, next_source: 0, stats };
-        if plan.maps {
+        let mut pass = Self { plan, map, sieve: None, transactions, covered: plan.first_dirty, next_source: 0, stats };
+        if let Some(thinning) = &plan.thinning {
+            pass.sieve = Sieve::survey(plan, thinning, pace)?;
+            pass.covered = if pass.sieve.is_some() { plan.end_offset() } else { i64::MIN };
+        } else if plan.maps {
             pass.read_keys(pace)?;
         }
         Ok(pass)
@@ -81,6 +86,12 @@ impl<'a> Pass<'a> {
     /// The statistics so far.
     pub fn stats(&self) -> CompactionStats {
         self.stats
+    }
+
+    /// What the segments that were written so far lack, if the pass thins.
+    pub(crate) fn thinned(&self) -> Thinned {
+        let thinned = self.sieve.as_ref().map(|sieve| sieve.thinned.borrow().clone()).unwrap_or_default();
+        Thinned { has_advanced: self.stats.segments_after > 0, ..thinned }
     }
 
     /// Writes and syncs the next cleaned segment, which is slow. The caller must swap it in before calling again.
@@ -134,10 +145,12 @@ impl<'a> Pass<'a> {
 
     /// The next run of adjacent segments that together fit into one segment.
     fn next_group(&mut self) -> Option<&'a [Source]> {
-        let rest = self.plan.sources.get(self.next_source..)?;
+        let freed_bytes = self.stats.bytes_read.saturating_sub(self.stats.bytes_written);
+        let goes_on = self.sieve.as_ref().is_none_or(|sieve| freed_bytes < sieve.enough_bytes);
+        let rest = self.plan.sources.get(self.next_source..).filter(|_| goes_on)?;
         let first = rest.first().filter(|first| first.base_offset < self.covered)?;
         let (mut count, mut bytes) = (1, u64::from(first.size));
-        while let Some(next) = rest.get(count).filter(|_| self.plan.maps) {
+        while let Some(next) = rest.get(count).filter(|_| self.plan.maps || self.sieve.is_some()) {
             bytes += u64::from(next.size);
             let near = next.next_offset - first.base_offset <= i64::from(i32::MAX);
             if !near || bytes > u64::from(self.plan.segment_bytes) || next.base_offset >= self.covered {
@@ -154,6 +167,8 @@ impl<'a> Pass<'a> {
         let [first, ..] = group else { return Ok(None) };
         let last = &group[group.len() - 1];
         let clean_offset = match last.compacted {
+            // If the topic is compacted later, all its keys are still to be read.
+            _ if self.sieve.is_some() => self.plan.first_dirty,
             Some(compacted) if !self.plan.maps => compacted.clean_offset,
             _ => self.covered.min(last.next_offset),
         };
@@ -165,6 +180,7 @@ impl<'a> Pass<'a> {
             last_offsets: &self.plan.last_offsets,
             now_ms: self.plan.now_ms,
             delete_retention_ms: self.plan.delete_retention_ms,
+            sieve: self.sieve.as_ref(),
         };
         let plan = self.plan;
         let mut output = Output::create(&plan.disk, &plan.dir, first, plan.index_interval_bytes)?;

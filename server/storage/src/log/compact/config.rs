@@ -13,6 +13,12 @@ pub struct CompactionConfig {
     pub delete_retention_ms: i64,
 }
 
+impl CompactionConfig {
+    /// For a pass that does not look at keys.
+    pub(crate) const WITHOUT_DELAYS: Self =
+        Self { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms: 0 };
+}
+
 /// The position below which the log is never truncated and no frame is needed by its Raft index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettledMark {

@@ -23,7 +23,7 @@
 //!
 //! Every source segment is verified against the checksum in its index, so damage is never copied. The log's lock is
 //! held only for planning and for the final renames. `raft::storage::compaction` throttles the pass and ensures that
-//! recovery never refers to a replaced segment.
+//! recovery never refers to a replaced segment. `thin` uses the same pass to free space on a full disk.
 
 mod cleaner;
 mod config;
@@ -35,6 +35,7 @@ mod retain;
 mod source;
 mod state;
 mod swap;
+mod thin;
 mod transactions;
 
 #[cfg(test)]
@@ -47,3 +48,4 @@ pub use plan::CompactionPlan;
 pub(crate) use plan::PlannedRange;
 pub use state::CompactionState;
 pub use swap::{CleanedSegment, PendingSwap, check_swaps};
+pub use thin::{Named, Namer, Thinned, Thinning, namer};

@@ -7,6 +7,7 @@ use super::{
     config::{CompactionConfig, SettledMark},
     error::CompactionError,
     source::Source,
+    thin::ThinningPlan,
 };
 use crate::os::disk::SharedDisk;
 
@@ -29,6 +30,8 @@ pub struct CompactionPlan {
     pub(super) aborted: Vec<AbortedTransaction>,
     pub(super) now_ms: i64,
     pub(super) delete_retention_ms: i64,
+    /// The pass thins the log, and does not look at keys.
+    pub(super) thinning: Option<ThinningPlan>,
 }
 
 /// How far a plan reaches into its log.
@@ -94,26 +97,35 @@ impl Log {
             enough || self.segments[*place].compacted.is_some_and(|compacted| compacted.horizon_ms <= now_ms)
         };
         let count = if enough { cleanable } else { self.compacted_count() };
-        let sources: Result<Vec<Source>, CompactionError> =
-            (0..count).filter(expired).map(|place| self.source(place)).collect();
-        let sources = sources?;
+        let plan = CompactionPlan { maps: enough, ..self.plan_of((0..count).filter(expired), config, now_ms)? };
+        Ok(Some(plan).filter(|plan| !plan.sources.is_empty()))
+    }
+
+    /// Plans a pass over these segments that has no map.
+    pub(super) fn plan_of(
+        &self,
+        places: impl Iterator<Item = usize>,
+        config: &CompactionConfig,
+        now_ms: i64,
+    ) -> Result<CompactionPlan, CompactionError> {
+        let sources = places.map(|place| self.source(place)).collect::<Result<Vec<_>, _>>()?;
         let range = sources.first().zip(sources.last()).map(|(first, last)| (first.base_offset, last.next_offset));
         let aborted = range.map_or(Ok(Vec::new()), |(from, to)| self.aborted_between(from, to));
-        let plan = CompactionPlan {
+        Ok(CompactionPlan {
             history: self.history.clone(),
             disk: self.disk.clone(),
             dir: self.dir.clone(),
             index_interval_bytes: self.config.index_interval_bytes,
             segment_bytes: self.config.segment_bytes,
             sources,
-            maps: enough,
+            maps: false,
             first_dirty: self.first_dirty_offset(),
             last_offsets: self.producers.last_offsets(),
             aborted: aborted.map_err(unreadable)?,
             now_ms,
             delete_retention_ms: config.delete_retention_ms,
-        };
-        Ok(Some(plan).filter(|plan| !plan.sources.is_empty()))
+            thinning: None,
+        })
     }
 
     /// The first offset that was never compacted.
@@ -151,7 +163,7 @@ impl Log {
     }
 }
 
-fn unreadable(error: ReadError) -> CompactionError {
+pub(super) fn unreadable(error: ReadError) -> CompactionError {
     match error {
         ReadError::Log(error) => error.into(),
         ReadError::Damaged { from, .. }

@@ -15,7 +15,7 @@ use tidemark_record::{
     inflate::INFLATED_BYTES_MAX, record::write_record,
 };
 
-use super::offset_map::OffsetMap;
+use super::{offset_map::OffsetMap, thin::Sieve};
 
 const DELETE_HORIZON: i16 = 0x40;
 const CODEC: i16 = 0x07;
@@ -30,6 +30,8 @@ pub(super) struct Rules<'a> {
     pub last_offsets: &'a HashMap<i64, i64>,
     pub now_ms: i64,
     pub delete_retention_ms: i64,
+    /// In a pass that thins, this alone decides.
+    pub sieve: Option<&'a Sieve<'a>>,
 }
 
 /// The part of a batch that is kept.
@@ -78,6 +80,7 @@ impl Rules<'_> {
         let Ok(payload) = builder::inflated(header, batch, INFLATED_BYTES_MAX) else { return FilterResult::whole() };
         let Some(tally) = self.tally(header, &payload) else { return FilterResult::whole() };
         if tally.kept == 0 {
+            self.sieve.inspect(|sieve| sieve.note_removed(header, &payload));
             return self.filter_aborted(header);
         }
         let begins = tally.tombstones && !reaches_beyond && !header.attributes.has_delete_horizon();
@@ -90,7 +93,10 @@ impl Rules<'_> {
             return FilterResult { kept: Remainder::Whole, horizon_ms };
         }
         match rewritten(header, &payload, (&tally, base_timestamp, begins), |record| self.keeps(header, record)) {
-            Some(batch) => FilterResult { kept: Remainder::Rewritten(batch), horizon_ms },
+            Some(batch) => {
+                self.sieve.inspect(|sieve| sieve.note_removed(header, &payload));
+                FilterResult { kept: Remainder::Rewritten(batch), horizon_ms }
+            }
             None => FilterResult::whole(),
         }
     }
@@ -129,7 +135,7 @@ impl Rules<'_> {
             let record = record.ok()?;
             if self.keeps(header, &record) {
                 tally.kept += 1;
-                tally.tombstones |= record.value.is_none();
+                tally.tombstones |= record.value.is_none() && self.sieve.is_none();
                 let timestamp = header.base_timestamp.wrapping_add(record.timestamp_delta);
                 tally.max_timestamp = tally.max_timestamp.max(timestamp);
             }
@@ -141,6 +147,8 @@ impl Rules<'_> {
         let offset = header.base_offset.saturating_add(i64::from(record.offset_delta));
         if offset >= self.covered {
             return true;
+        } else if let Some(sieve) = self.sieve {
+            return sieve.keeps(header, record);
         }
         // Records without a key date from before the topic was compacted.
         let Some(key) = record.key else { return false };

@@ -50,13 +50,17 @@ impl Log {
             expired: self.segments.iter().filter_map(|segment| segment.compacted).any(expired),
             ..CompactionState::default()
         };
-        state.overdue = state.dirty_bytes > 0 && self.is_overdue(clean, config, now_ms)?;
+        state.overdue = state.dirty_bytes > 0 && self.begins_before(clean, now_ms, config.max_lag_ms)?;
         let enough = state.dirty_bytes > 0 && (state.overdue || state.dirty_ratio() > config.min_dirty_ratio);
+        state.due = self.may_rewrite() && (enough || state.expired);
+        Ok(state)
+    }
+
+    pub(super) fn may_rewrite(&self) -> bool {
         let whole = self.quarantined.iter().all(|(from, _)| *from >= self.active().base_offset);
         // A topic that was tiered must not lose a tombstone whose old value is still served from the store.
         let is_local = self.local_start_offset() == self.log_start_offset && self.first_unsaved_offset().is_none();
-        state.due = whole && is_local && (enough || state.expired);
-        Ok(state)
+        whole && is_local
     }
 
     /// The number of leading segments that are cleanable: sealed, settled, older than the minimum lag, and below all
@@ -96,17 +100,18 @@ impl Log {
         if last.is_some_and(|last| last.clean_offset < last.next_offset) { compacted - 1 } else { compacted }
     }
 
-    fn is_overdue(&self, first_dirty: usize, config: &CompactionConfig, now_ms: i64) -> Result<bool, ReadError> {
-        if config.max_lag_ms == i64::MAX {
+    /// Whether the first batch of a segment is older than `age_ms`.
+    pub(super) fn begins_before(&self, place: usize, now_ms: i64, age_ms: i64) -> Result<bool, ReadError> {
+        if age_ms == i64::MAX {
             return Ok(false);
         }
-        let segment = &self.segments[first_dirty];
+        let segment = &self.segments[place];
         let file = segment.file(&*self.disk, &self.dir)?;
         let mut walk = FrameWalk::new(file, &segment.path(&self.dir), 0, segment.size.into());
         while let Some(frame) = walk.next_frame()? {
             if !frame.header.is_internal() {
                 let oldest = frame.header.max_timestamp;
-                return Ok(oldest >= 0 && now_ms.saturating_sub(oldest) > config.max_lag_ms);
+                return Ok(oldest >= 0 && now_ms.saturating_sub(oldest) > age_ms);
             }
         }
         Ok(false)

@@ -3,7 +3,7 @@
 use super::setting::{BrokerSetting, for_topics, setting};
 use crate::metadata::topic_config::{
     ConfigKind::{Boolean, Double, Int, List, Long},
-    Constraint::Min,
+    Constraint::{Min, OneOf},
 };
 
 /// The data directory and the work on it.
@@ -12,11 +12,12 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
     setting("log.dirs", List, None, "The data directory. There is exactly one.").flag("--data DIR").shown("`log.dir`"),
     setting("log.dir", List, Some("tidemark-data"), "The data directory, if `log.dirs` is not set."),
     setting("tidemark.disk.reserve.bytes", Long, Some("67108864"),
-        "With less free space than this, the broker refuses writes and continues to serve reads.")
-        .valid(Min(0)),
+        "With less free space than this, the broker refuses writes and continues to serve reads. Quiet topics, those \
+         with high priority and Tidemark's own may use [a part of it](small-disks.md#the-order).")
+        .valid(Min(0)).shown("64 MiB, or a 16th of a smaller disk"),
     setting("tidemark.checkpoint.bytes", Long, Some("67108864"),
         "The bytes written between two checkpoints. A start replays about this much, or up to eight times as much if thousands of partitions were written to.")
-        .valid(Min(0)),
+        .valid(Min(0)).shown("64 MiB, or up to a 48th of a smaller disk"),
     setting("tidemark.journal.bypass.bytes", Long, Some("262144"),
         "The size from which a batch is written only to its segment, and not to the journal too. Smaller batches \
          count together if they arrive during one sync. That halves the bytes written and costs a second sync, and the \
@@ -86,6 +87,8 @@ pub(super) const TOPIC_DEFAULTS: &[BrokerSetting] = &[
     for_topics("max.decompressed.message.bytes").added_later(),
     for_topics("max.message.bytes"),
     for_topics("min.insync.replicas"),
+    for_topics("tidemark.disk.full").valid(OneOf(&["auto", "refuse"]))
+        .shown("`auto`, or `refuse` in a cluster that began below level 3").added_later(),
     setting("log.retention.minutes", Int, None,
         "Default of retention.ms for topics in minutes, if `log.retention.ms` is not set."),
     setting("log.retention.hours", Int, Some("168"),

@@ -338,6 +338,16 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         doc: "age of its first record at which a segment is closed",
     },
     TopicKey {
+        name: "tidemark.disk.full",
+        kind: String,
+        default: "auto",
+        broker_key: Some("tidemark.disk.full"),
+        valid: Constraint::OneOf(&["auto", "refuse", "drop-oldest"]),
+        acts: true,
+        doc: "on a nearly full disk, auto deletes records without a chosen retention early if they are MQTT's or the core has them, \
+              refuse deletes none early, and drop-oldest lets the oldest of one topic go in any case",
+    },
+    TopicKey {
         name: "tidemark.hold.bytes",
         kind: Long,
         default: "1073741824",

@@ -162,6 +162,9 @@ pub struct TopicSettings {
     pub hold_bytes: u64,
     /// `tidemark.hold.full` is `drop-oldest`.
     pub hold_drops_oldest: bool,
+    /// `tidemark.disk.full`.
+    #[doc(hidden)]
+    pub when_disk_full: String,
     /// `remote.storage.enable`.
     pub is_tiered: bool,
     /// `remote.log.copy.disable`.
@@ -215,6 +218,7 @@ impl TopicSettings {
             volatile: text("tidemark.storage") == "volatile",
             holds_until_mirrored: flag("tidemark.hold.until.mirrored"),
             hold_bytes: long("tidemark.hold.bytes").unsigned_abs(),
+            when_disk_full: text("tidemark.disk.full"),
             hold_drops_oldest: text("tidemark.hold.full") == "drop-oldest",
             decompressed_record_bytes_max: long("max.decompressed.message.bytes") as usize,
             validates_compressed: flag("tidemark.validate.compressed"),

@@ -127,7 +127,7 @@ async fn a_read_by_the_index_equals_a_scan() {
                     fixture.clock.set(fixture.clock.wall_ms() + 2000);
                     write(&partition, &random, BatchBuilder::new()).await;
                     let before = partition.size_bytes();
-                    fixture.partitions.compact_due(&mut Default::default()).await;
+                    fixture.partitions.compact_due().await;
                     compacted |= partition.size_bytes() < before;
                 }
                 3 => {

@@ -34,6 +34,8 @@ const KEPT_TIMES: u64 = 4;
 /// A checkpoint is put off until the logs have had this many bytes each on average, but at most for `SCALE_MAX` intervals.
 const BYTES_PER_LOG: u64 = 32 << 10;
 const SCALE_MAX: u64 = 8;
+/// A shorter journal is not worth the writes of two checkpoints.
+const SHORTENING_BYTES: u64 = 16 << 20;
 /// Unsynced data may fill the memory divided by this. By default, Linux makes writers wait from about 15 % on.
 const BACKLOG_PART: u64 = 10;
 
@@ -49,6 +51,8 @@ pub(in crate::raft) struct CheckpointScheduler {
     backlog: AtomicU64,
     backlog_max: u64,
     is_running: AtomicBool,
+    /// The position from which a lack of space is worth two checkpoints again.
+    next_shortening: AtomicU64,
     /// The bytes that the scrub has read.
     pub scrubbed: AtomicU64,
     work: Mutex<Work>,
@@ -74,6 +78,7 @@ impl CheckpointScheduler {
             backlog,
             backlog_max,
             is_running: AtomicBool::new(false),
+            next_shortening: AtomicU64::new(0),
             written,
             scrubbed,
             work: Mutex::default(),
@@ -220,6 +225,18 @@ impl Storage {
                 self.shared.fail(&error.to_string());
             }
         })
+    }
+
+    /// Frees the files of the journal and those that the logs have deleted, unless little was written since the last time.
+    pub(crate) async fn shorten_journal(self: &Arc<Self>) {
+        let written = self.shared.journal.written().0;
+        if written >= self.shared.scheduler.next_shortening.load(Relaxed) {
+            self.shared.scheduler.next_shortening.store(written + SHORTENING_BYTES, Relaxed);
+            let storage = Arc::clone(self);
+            // A checkpoint that is not just postponed has already stopped the broker.
+            let _ = self.shared.scans.run(move || storage.checkpoint().and_then(|()| storage.checkpoint())).await;
+        }
+        self.await_removals().await;
     }
 
     fn write_checkpoint(&self) -> Result<(), StorageError> {

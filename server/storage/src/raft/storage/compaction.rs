@@ -21,12 +21,12 @@ use std::{
 use tidemark_system::{Condvar, Mutex};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::directory::Storage;
+use super::{directory::Storage, free_space::ReserveUser};
 use crate::{
     journal::ReplicaId,
     log::{
         CleanedSegment, CompactionConfig, CompactionError, CompactionPlan, CompactionState, CompactionStats, LogError,
-        Pass, PlannedRange, SettledMark,
+        Pass, PlannedRange, SettledMark, Thinned, Thinning,
     },
     os::thread,
     raft::{
@@ -35,6 +35,12 @@ use crate::{
         replica::{LockedState, Replica, State},
     },
 };
+
+/// Makes Raft purge the frames below an index.
+type GiveUp<'a> = &'a dyn Fn(&Replica, u64) -> Result<(), CompactionError>;
+
+/// A pass that may not fit on the disk looks at the free space after this many bytes.
+const SPACE_CHECK_BYTES: u64 = 256 << 10;
 
 /// How a log is to be compacted.
 #[derive(Debug, Clone, Copy)]
@@ -159,6 +165,19 @@ impl Replica {
         log.plan_compaction(&order.config, settled, order.now_ms)
     }
 
+    fn plan_thinning(
+        &self,
+        order: &CompactionOrder,
+        thinning: &Thinning,
+        end: i64,
+    ) -> Result<Option<CompactionPlan>, CompactionError> {
+        let held = self.read();
+        let (Ok(settled), State::Open(log)) = (self.settled(&held, order.needed_from), &held.state) else {
+            return Ok(None);
+        };
+        log.plan_thinning(thinning, SettledMark { offset: settled.offset.min(end), ..settled }, order.now_ms)
+    }
+
     /// Swaps in a compacted segment. Returns false if the log was replaced or Raft needs the frames again.
     fn take_cleaned(&self, cleaned: CleanedSegment) -> Result<bool, CompactionError> {
         // The lock keeps another log from taking over the directory.
@@ -228,6 +247,31 @@ impl Storage {
         replica: &Arc<Replica>,
         order: CompactionOrder,
     ) -> std::io::Result<oneshot::Receiver<Result<bool, CompactionError>>> {
+        self.begin_cleaning(replica, move |storage, replica, give_up| storage.compact(replica, &order, give_up))
+    }
+
+    /// Like [`Self::begin_compaction`], for one pass that thins a log below `end`. The receiver gets what it has removed.
+    pub(crate) fn begin_thinning(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        order: CompactionOrder,
+        (thinning, end): (Thinning, i64),
+    ) -> std::io::Result<oneshot::Receiver<(Thinned, Result<(), CompactionError>)>> {
+        self.begin_cleaning(replica, move |storage, replica, give_up| {
+            let mut thinned = Thinned::default();
+            let done = replica.plan_thinning(&order, &thinning, end).and_then(|plan| match plan {
+                Some(plan) => storage.rewrite(replica, (&plan, &order), give_up, &mut thinned).map(drop),
+                None => Ok(()),
+            });
+            (thinned, done)
+        })
+    }
+
+    fn begin_cleaning<T: Send + 'static>(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        clean: impl FnOnce(&Self, &Replica, GiveUp<'_>) -> T + Send + 'static,
+    ) -> std::io::Result<oneshot::Receiver<T>> {
         let (sender, receiver) = oneshot::channel();
         let (storage, replica) = (self.clone(), replica.clone());
         let runtime = tokio::runtime::Handle::current();
@@ -239,7 +283,7 @@ impl Storage {
                     CompactionError::Abandoned
                 })
             };
-            let done = storage.compact(&replica, &order, &give_up);
+            let done = clean(&storage, &replica, &give_up);
             drop((replica, storage));
             // The receiver may have been dropped.
             let _ = sender.send(done);
@@ -266,22 +310,13 @@ impl Storage {
         &self,
         replica: &Replica,
         order: &CompactionOrder,
-        give_up: &dyn Fn(&Replica, u64) -> Result<(), CompactionError>,
+        give_up: GiveUp<'_>,
     ) -> Result<bool, CompactionError> {
         let started = Instant::now();
-        let mut pacer =
-            Pacer { compacting: &self.compacting, bytes_per_second: order.bytes_per_second, started, bytes: 0 };
         let mut any = false;
         // Several passes are needed if the map cannot hold all keys.
         while let Some(plan) = replica.plan_compaction(order)? {
-            replica.check_free_space(plan.space_needed_bytes() as usize).map_err(|_| CompactionError::Abandoned)?;
-            if !self.compacting.checkpointed.lock().remove(&replica.id).is_some_and(|range| range.covers(&plan)) {
-                self.checkpoint_twice()?;
-            }
-            if replica.read().member.is_some() {
-                give_up(replica, plan.next_index())?;
-            }
-            let complete = self.pass(replica, &plan, order.map_bytes, &mut |bytes| pacer.step(bytes))?;
+            let complete = self.rewrite(replica, (&plan, order), give_up, &mut Thinned::default())?;
             any = true;
             if complete {
                 break;
@@ -293,6 +328,42 @@ impl Storage {
             self.compacting.micros.fetch_add(micros, Relaxed);
         }
         Ok(any)
+    }
+
+    /// Prepares and runs one pass. Returns true if it completed the plan.
+    ///
+    /// The output is usually much smaller than its sources, so the pass also begins if a copy of them would not fit.
+    fn rewrite(
+        &self,
+        replica: &Replica,
+        (plan, order): (&CompactionPlan, &CompactionOrder),
+        give_up: GiveUp<'_>,
+        thinned: &mut Thinned,
+    ) -> Result<bool, CompactionError> {
+        let left = || self.shared.free_space.left_for(ReserveUser::Compaction);
+        if left() == 0 {
+            return Err(CompactionError::Abandoned);
+        } else if !self.compacting.checkpointed.lock().remove(&replica.id).is_some_and(|range| range.covers(plan)) {
+            self.checkpoint_twice()?;
+        }
+        if replica.read().member.is_some() {
+            give_up(replica, plan.next_index())?;
+        }
+        let (started, bytes_per_second) = (Instant::now(), order.bytes_per_second);
+        let mut pacer = Pacer { compacting: &self.compacting, bytes_per_second, started, bytes: 0 };
+        let (is_tight, mut has_space) = (left() < plan.space_needed_bytes(), true);
+        let mut pace = |bytes| {
+            let is_check_due = is_tight && pacer.bytes % SPACE_CHECK_BYTES + bytes >= SPACE_CHECK_BYTES;
+            has_space = !is_check_due || left() > 0;
+            has_space && pacer.step(bytes)
+        };
+        match self.pass(replica, plan, (order.map_bytes, &mut pace), thinned) {
+            Err(CompactionError::Abandoned) if !has_space => {
+                let (path, cause) = (self.shared.dir.clone(), std::io::ErrorKind::StorageFull.into());
+                Err(LogError::Io { path, cause }.into())
+            }
+            done => done,
+        }
     }
 
     /// Writes two checkpoints, so that both checkpoints that recovery could use lie after the planned segments.
@@ -317,8 +388,8 @@ impl Storage {
         &self,
         replica: &Replica,
         plan: &CompactionPlan,
-        map_bytes: usize,
-        pace: &mut dyn FnMut(u64) -> bool,
+        (map_bytes, pace): (usize, &mut dyn FnMut(u64) -> bool),
+        thinned: &mut Thinned,
     ) -> Result<bool, CompactionError> {
         let begun = Pass::begin(plan, map_bytes, &self.random, pace);
         let mut pass = begun.map_err(|error| self.handle_error(replica, plan, error))?;
@@ -333,6 +404,9 @@ impl Storage {
                 }
             };
             swapped = replica.take_cleaned(cleaned)?;
+            if swapped {
+                *thinned = pass.thinned();
+            }
         }
         self.compacting.count(&pass.stats());
         if swapped { Ok(pass.is_complete()) } else { Err(CompactionError::Abandoned) }

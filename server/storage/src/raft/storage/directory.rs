@@ -135,7 +135,7 @@ pub(in crate::raft) struct Shared {
     pub disk: SharedDisk,
     pub dir: PathBuf,
     pub journal: Journal,
-    pub free_space: FreeSpace,
+    pub free_space: Arc<FreeSpace>,
     pub scheduler: CheckpointScheduler,
     pub bypass: BypassLimits,
     /// A handle opened at startup for syncing the whole file system. `None` if such a sync could miss a failed write.
@@ -207,6 +207,7 @@ impl Shared {
 
     pub fn note_written(&self, bytes: u64) {
         self.scheduler.note_written(bytes);
+        self.free_space.note_written(bytes);
     }
 
     pub fn flush_later(&self, replica: &Arc<Replica>, after_ms: u64) {
@@ -264,7 +265,7 @@ impl Storage {
         placement::protect(&disk, &dir.join("journal"));
         let file_system = file_system.ok().filter(|file_system| recovered.lies_on(&**file_system, dir));
         let shared = Arc::new(Shared {
-            free_space: FreeSpace::new(disk.clone(), dir.clone(), config.reserve_bytes),
+            free_space: Arc::new(FreeSpace::new(disk.clone(), dir.clone(), config.reserve_bytes)),
             disk,
             dir: dir.clone(),
             journal: recovered.journal,
@@ -323,6 +324,17 @@ impl Storage {
     #[doc(hidden)]
     pub fn reserve_bytes(&self) -> u64 {
         self.shared.free_space.reserve_bytes
+    }
+
+    /// Returns the watch on the free space.
+    #[doc(hidden)]
+    pub fn free_space(&self) -> &Arc<FreeSpace> {
+        &self.shared.free_space
+    }
+
+    /// Resolves when the files that were removed so far have given their space back.
+    pub(crate) async fn await_removals(&self) {
+        self.shared.removals.run(|| ()).await;
     }
 
     /// The number of this start.

@@ -11,7 +11,7 @@ pub(super) mod compaction;
 pub(super) mod directory;
 mod doubts;
 mod flush;
-mod free_space;
+pub(super) mod free_space;
 mod leftovers;
 mod lost_creations;
 pub(super) mod meta_properties;
@@ -21,6 +21,7 @@ mod reopen;
 mod replica_list;
 mod restore;
 mod scrub;
+pub(super) mod sizes;
 pub(super) mod survivor;
 pub(super) mod whole_file;
 

@@ -1,0 +1,263 @@
+//! The job that frees space. It sleeps while nothing is written.
+
+use std::{
+    ops::Range,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures_util::FutureExt;
+use tidemark_client::wire::health::Loss;
+use tidemark_devices::TopicTemplate;
+use tidemark_jobs::Next;
+use tidemark_link::Link;
+use tidemark_mqtt::{Awaited, SharedHistory};
+use tidemark_server::{
+    metrics::LogLimit,
+    partition::{Named, Partitions, Thinning},
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+use super::{
+    history::{Expendable, History},
+    readers::{Reader, Readers},
+};
+use crate::probe::Probe;
+
+/// The limits of the time between two looks. A fast writer must not use up the margin in between.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The shortest time if the disk is far from full, or if nothing can be written or freed.
+const CALM_PAUSE: Duration = Duration::from_secs(1);
+/// The looks at a disk take at most one part in this many of the time, unless they free space.
+const TIME_SHARE: u32 = 50;
+/// With more free space, no writer reaches the margin within a calm pause.
+const AMPLE_BYTES: u64 = 8 << 30;
+/// If what is left of the history has kept its own writers out for this long, half of it may go again.
+const PATIENCE: Duration = Duration::from_secs(86_400);
+
+pub(crate) struct DiskKeeper {
+    pub(super) probe: Arc<Probe>,
+    pub(super) partitions: Arc<Partitions>,
+    pub(super) link: Arc<OnceLock<Arc<Link>>>,
+    pub(super) mqtt: Option<SharedHistory>,
+    pub(super) device_topics: TopicTemplate,
+    log_limit: LogLimit,
+}
+
+/// Keeps something else that fills the disk from taking all history.
+#[derive(Default)]
+struct Floor {
+    /// The most history that there has been. Half of it stays.
+    peak_bytes: u64,
+    /// Since when only the reserve has been free.
+    full_since: Option<Instant>,
+}
+
+impl Floor {
+    /// Returns how much of the present history may go.
+    fn spare_bytes(&mut self, bytes: u64, is_full: bool) -> u64 {
+        self.full_since = is_full.then(|| self.full_since.unwrap_or_else(Instant::now));
+        let starts_again = self.full_since.take_if(|since| since.elapsed() >= PATIENCE).is_some();
+        self.peak_bytes = if starts_again { bytes } else { self.peak_bytes.max(bytes) };
+        bytes.saturating_sub(self.peak_bytes / 2)
+    }
+}
+
+/// A partition with those who need its records.
+struct Candidate<'a> {
+    history: &'a History,
+    readers: Vec<Reader>,
+    sessions: Option<Arc<Awaited>>,
+}
+
+impl DiskKeeper {
+    pub fn new(
+        probe: Arc<Probe>,
+        link: Arc<OnceLock<Arc<Link>>>,
+        mqtt: Option<SharedHistory>,
+        device_topics: TopicTemplate,
+    ) -> Self {
+        Self { partitions: probe.state.partitions(), probe, link, mqtt, device_topics, log_limit: LogLimit::default() }
+    }
+
+    /// Runs until `stopped` turns true.
+    pub async fn run(self, mut stopped: watch::Receiver<bool>) {
+        let job = self.probe.state.jobs().job("disk-space", "the broker cannot free space on its disk");
+        let job = job.woken_by(&self.partitions.free_space().changed).retrying(CALM_PAUSE, PAUSE_MAX);
+        tokio::select! {
+            () = job.run_with(Floor::default, |floor, _| self.look(floor).boxed()) => {}
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+        }
+    }
+
+    async fn look(&self, floor: &mut Floor) -> Result<Next, String> {
+        let space = self.partitions.free_space();
+        self.partitions.apply_size_limits().await;
+        let (mut began, has_changed) = (Instant::now(), self.partitions.measure_room());
+        floor.spare_bytes(self.survey().history_bytes(), space.free_bytes() <= space.reserve_bytes);
+        if space.lacking_bytes(0) == 0 {
+            space.keep_margin(false);
+        } else if space.is_short() {
+            self.partitions.free_spare_space().await;
+            began = Instant::now();
+            while space.is_short() && self.give_way(floor).await? {
+                self.partitions.await_removals().await;
+                self.partitions.measure_room();
+                began = Instant::now();
+            }
+            if !space.is_short() {
+                return Ok(Next::Now);
+            }
+        }
+        let is_calm = !has_changed || space.free_bytes() > AMPLE_BYTES;
+        sleep((began.elapsed() * TIME_SHARE).clamp(if is_calm { CALM_PAUSE } else { PAUSE_MIN }, PAUSE_MAX)).await;
+        Ok(Next::Woken)
+    }
+
+    /// Takes the first step of the order that does anything. Returns false if there is none.
+    async fn give_way(&self, floor: &mut Floor) -> Result<bool, String> {
+        let (space, survey) = (self.partitions.free_space(), self.survey());
+        let history_bytes = survey.history_bytes();
+        let spare_bytes = floor.spare_bytes(history_bytes, space.free_bytes() <= space.reserve_bytes);
+        let lacking_bytes = space.lacking_bytes(0);
+        space.keep_margin(spare_bytes < lacking_bytes && survey.histories.iter().any(|one| one.partition.gives_way()));
+        let wanted = lacking_bytes.min(spare_bytes);
+        if wanted == 0 {
+            return Ok(false);
+        }
+        let admin = self.probe.admin().await.ok_or("the broker cannot reach itself")?;
+        let readers =
+            Readers::query(&admin).await.map_err(|error| format!("the positions of readers are unknown: {error}"))?;
+        let mut candidates = Vec::new();
+        for history in &survey.histories {
+            candidates.push(self.candidate(history, &readers).await?);
+        }
+        let mut freed = 0;
+        for one in &candidates {
+            freed += if freed < wanted { self.delete_copied(one, wanted - freed).await } else { 0 };
+        }
+        if freed > 0 {
+            return Ok(true);
+        }
+        let (may_remove_awaited, mut failure) = (history_bytes > survey.all_bytes / 2, None);
+        for one in &candidates {
+            // The next round chooses again, so that partitions of the same size share the loss.
+            let bytes = wanted.min(one.history.bytes / 4).max(1);
+            match self.delete_expendable(one, bytes, may_remove_awaited).await {
+                Ok(true) => return Ok(true),
+                Ok(false) => {}
+                Err(error) => failure = Some(error),
+            }
+        }
+        failure.map_or(Ok(false), Err)
+    }
+
+    async fn candidate<'a>(&self, history: &'a History, readers: &Readers) -> Result<Candidate<'a>, String> {
+        let (topic, partition) = (&history.topic.name, history.partition.key());
+        let readers = readers.of(topic, partition.1);
+        let queues = Vec::from_iter(readers.iter().map(|one| (one.name.as_str(), one.offset)));
+        let sessions = match self.mqtt.as_ref().filter(|_| history.has_messages) {
+            Some(mqtt) => Some(Arc::new(mqtt.awaited(topic, partition, &queues).await?)),
+            None => None,
+        };
+        Ok(Candidate { history, readers, sessions })
+    }
+
+    /// Deletes records that the core has and that nobody waits for. Returns the bytes.
+    async fn delete_copied(&self, Candidate { history, readers, sessions }: &Candidate<'_>, bytes: u64) -> u64 {
+        let needed = readers.iter().map(|one| one.offset).chain(sessions.iter().map(|own| own.first_offset()));
+        let Some(end) = history.copied_end.map(|end| needed.fold(end, i64::min)) else { return 0 };
+        let Some((offsets, bytes)) = history.partition.delete_early(bytes.min(history.bytes / 2), end).await else {
+            return 0;
+        };
+        self.report(history, offsets.end - offsets.start, &offsets, ", which the core has", Vec::new());
+        bytes
+    }
+
+    /// Deletes records of which this may be the only copy. Returns whether anything has changed.
+    async fn delete_expendable(
+        &self,
+        one: &Candidate<'_>,
+        bytes: u64,
+        may_remove_awaited: bool,
+    ) -> Result<bool, String> {
+        let history = one.history;
+        match (history.expendable, one.sessions.clone()) {
+            (Expendable::Messages, Some(sessions)) => {
+                let namer = tidemark_server::partition::namer(move |record, offset| {
+                    sessions.judge(record, offset).map(|(name, is_awaited)| Named { name, is_awaited })
+                });
+                let (thinned, result) =
+                    self.partitions.thin(&history.partition, Thinning { namer, bytes, may_remove_awaited }).await;
+                if thinned.records > 0 {
+                    let mut needed_by = one.who_needs(thinned.offsets.end);
+                    needed_by
+                        .extend((thinned.awaited > 0).then(|| format!("MQTT sessions ({} messages)", thinned.awaited)));
+                    let which = format!(", those of noisy MQTT topics such as {:.200}", thinned.noisiest);
+                    self.report(history, thinned.records as i64, &thinned.offsets, &which, needed_by);
+                }
+                result.map_err(|error| format!("{} cannot be thinned: {error}", history.name()))?;
+                Ok(thinned.has_advanced)
+            }
+            (Expendable::Oldest, _) => {
+                let Some((offsets, _)) = history.partition.delete_early(bytes, i64::MAX).await else {
+                    return Ok(false);
+                };
+                self.report(history, offsets.end - offsets.start, &offsets, "", one.who_needs(offsets.end));
+                Ok(true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Counts and logs a deletion, and makes it a loss if somebody has needed the records.
+    fn report(&self, history: &History, records: i64, offsets: &Range<i64>, which: &str, needed_by: Vec<String>) {
+        self.partitions.note_deleted_early(records as u64);
+        let (broker, name, Range { start, end }) = (self.probe.state.id(), history.name(), offsets);
+        let message = format!(
+            "the disk of broker {broker} is nearly full, so it has deleted {records} records of {name} between the offsets \
+             {start} and {}{which}",
+            end - 1
+        );
+        if let Some(left_out) = self.log_limit.allow() {
+            tracing::warn!(left_out, "{message}");
+        }
+        if !needed_by.is_empty() {
+            let message = format!("{message}, although they had not reached {}", needed_by.join(", "));
+            let (topic_id, index) = history.partition.key();
+            self.probe.losses.add_more(Loss::counted(format!("disk/{}/{index}", topic_id.simple()), records, message));
+        }
+    }
+}
+
+impl Candidate<'_> {
+    /// Names those who have not read up to an offset, apart from MQTT's sessions.
+    fn who_needs(&self, end: i64) -> Vec<String> {
+        const NAMED_MAX: usize = 3;
+        let core = self.history.copied_end.filter(|copied| *copied < end).map(|_| "the core".to_owned());
+        let is_session = |one: &Reader| self.sessions.is_some() && one.name.contains("$share/");
+        let behind = self.readers.iter().filter(|one| one.offset < end && !is_session(one));
+        core.into_iter().chain(behind.take(NAMED_MAX).map(|one| format!("the {} {}", one.kind, one.name))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn half_of_the_history_stays_until_its_writers_have_been_kept_out_for_a_day() {
+        let mut floor = Floor::default();
+        assert_eq!([floor.spare_bytes(1000, false), floor.spare_bytes(600, true)], [500, 100]);
+        sleep(PATIENCE / 2).await;
+        assert_eq!([floor.spare_bytes(500, false), floor.spare_bytes(500, true)], [0, 0]);
+        sleep(PATIENCE / 2).await;
+        assert_eq!(floor.spare_bytes(500, true), 0);
+        sleep(PATIENCE / 2).await;
+        assert_eq!(floor.spare_bytes(500, true), 250);
+    }
+}
