@@ -26,8 +26,8 @@ def produce(port: int, stream: Stream) -> None:
     producer = Producer(settings(port) | {"enable.idempotence": True, "message.timeout.ms": ANSWER_SECONDS * 1000})
 
     def send(value: bytes) -> None:
-        outcomes: list[object] = []
-        producer.produce(stream.name, value, on_delivery=lambda error, _message: outcomes.append(error))
+        outcomes: list[str | None] = []
+        producer.produce(stream.name, value, on_delivery=lambda error, _message: outcomes.append(None if error is None else error.str()))
         producer.flush(ANSWER_SECONDS + 5)
         if outcomes != [None]:
             raise ConnectionError(f"The delivery reports were {outcomes}.")
