@@ -56,6 +56,15 @@ impl Client {
         Self { cluster: self.cluster.without_connections(), states: Arc::default() }
     }
 
+    /// Like [`Self::with_own_connections`], for a client that reads no large response while the process lacks memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn waiting_for_memory(&self) -> Self {
+        let mut config = self.cluster.config.clone();
+        config.connector.pace = crate::connection::turns::Pace::WithMemory;
+        Self { cluster: Cluster::new(config), states: Arc::default() }
+    }
+
     /// Calls a function before this client or a clone retries a read or an administrative request, so that a program
     /// can tell its user why it waits. The function gets the error and the time since the first attempt. A client
     /// keeps its first observer.

@@ -1,5 +1,7 @@
 //! One partition of a compacted topic as a map in memory, which several processes may change without losing an update.
 
+mod assumed;
+
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicU64, Ordering},
@@ -39,6 +41,7 @@ pub struct CompactedTable {
     /// The number of reads that have begun.
     reads: AtomicU64,
     observer: Observer,
+    assumed: tidemark_system::Mutex<assumed::Assumed>,
 }
 
 /// Receives the key, the old value and the new value of a row.
@@ -64,8 +67,8 @@ struct Position {
 impl CompactedTable {
     /// Creates an empty table, and sends no request.
     pub fn new(client: Client, topic: &str, partition: i32) -> Self {
-        let (rows, position, reads, observer) = Default::default();
-        Self { client, topic: topic.to_owned(), partition, rows, position, reads, observer }
+        let (rows, position, reads, observer, assumed) = Default::default();
+        Self { client, topic: topic.to_owned(), partition, rows, position, reads, observer, assumed }
     }
 
     /// Reports each change of a row. The rows are locked meanwhile, so `observer` must not read them.
@@ -177,8 +180,7 @@ impl CompactedTable {
 
     /// Returns false if the partition does not end at the position.
     async fn append(&self, position: &mut Position, changes: RowChanges) -> Result<bool, ClientError> {
-        let record = |(key, value): (String, _)| ProducerRecord { value, ..ProducerRecord::new("").key(key) };
-        let records: Vec<_> = changes.iter().cloned().map(record).collect();
+        let records = records_of(&changes);
         let appended =
             self.client.append_if_ends_at(&self.topic, self.partition, position.next_offset, &records).await?;
         let ConditionalAppend::Appended { next_offset } = appended else { return Ok(false) };
@@ -228,7 +230,10 @@ impl CompactedTable {
                 if !continues {
                     rows.keys().for_each(|key| _ = changes.entry(key.clone()).or_insert(None));
                 }
-                self.apply(rows, changes.into_iter().collect());
+                let mut assumed = self.assumed.lock();
+                let changes = changes.into_iter().filter_map(|change| assumed.unless_overtaken(change)).collect();
+                drop(assumed);
+                self.apply(rows, changes);
             });
         }
         *position = Position { topic_id, next_offset, complete: Some((number, Instant::now())) };
@@ -246,4 +251,9 @@ impl CompactedTable {
             };
         }
     }
+}
+
+fn records_of(changes: &[(String, Option<Bytes>)]) -> Vec<ProducerRecord> {
+    let record = |(key, value): (String, _)| ProducerRecord { value, ..ProducerRecord::new("").key(key) };
+    changes.iter().cloned().map(record).collect()
 }

@@ -13,6 +13,7 @@ pub(crate) mod raw;
 mod sasl;
 mod task;
 mod throttle;
+pub(crate) mod turns;
 
 use std::{
     collections::HashMap,
@@ -136,7 +137,8 @@ impl Connection {
         let stream = Box::new(WatchedStream { stream, progress: Arc::clone(&state.progress) });
         let stream = encrypt(address, stream, config, &state).await?;
         let (requests, outgoing) = mpsc::channel(config.in_flight_max.max(1));
-        tasks::spawn(task::run(address.into(), stream, outgoing, config.response_bytes_max, Arc::clone(&state)));
+        let reading = (config.response_bytes_max, config.connector.pace);
+        tasks::spawn(task::run(address.into(), stream, outgoing, reading, Arc::clone(&state)));
         let mut shared = Shared {
             address: address.into(),
             client_id: config.client_id.clone(),

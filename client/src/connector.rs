@@ -6,6 +6,7 @@ use tidemark_system::Environment;
 
 use crate::{
     Security,
+    connection::turns::Pace,
     hidden_bytes::HiddenBytes,
     stream::{self, Stream},
     wire::direct::DirectWrites,
@@ -25,6 +26,7 @@ pub struct Connector {
     pub(crate) environment: Environment,
     pub(crate) direct_writes: Option<Arc<dyn DirectWrites>>,
     pub(crate) has_own_broker: bool,
+    pub(crate) pace: Pace,
 }
 
 impl Connector {
@@ -65,6 +67,7 @@ impl Connector {
             environment: Environment::default(),
             direct_writes: None,
             has_own_broker: false,
+            pace: Pace::AtOnce,
         }
     }
 
@@ -80,6 +83,13 @@ impl Connector {
     #[must_use]
     pub fn through_own_broker(self) -> Self {
         Self { has_own_broker: true, ..self }
+    }
+
+    /// Lets large responses take turns with those of the other clients in this process. A slow link would hold these up.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn taking_turns(self) -> Self {
+        Self { pace: Pace::InTurn, ..self }
     }
 
     /// Uses this connector for the given addresses, and plain TCP for all others.

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, memory};
 use tokio::{
     io::{AsyncWriteExt, ReadHalf, WriteHalf},
     sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot},
@@ -22,6 +22,7 @@ use super::{
     progress::Progress,
     sasl::{Session, Transport},
     throttle::Throttle,
+    turns::Pace,
 };
 use crate::{
     ClientError,
@@ -30,6 +31,9 @@ use crate::{
     wire::frame::{FrameError, FrameReader, other_protocol, set_correlation, take_correlation},
 };
 
+/// The buffer of a larger response is kept only for another large one that follows soon.
+const LARGE_FRAME_BYTES: usize = 64 << 10;
+const KEEP_LARGE_BUFFER: std::time::Duration = std::time::Duration::from_secs(1);
 const CLOSED_BY_BROKER: &str = "the broker closed it";
 
 /// The state that the task shares with the handles of its connection.
@@ -120,7 +124,7 @@ pub(super) async fn run(
     address: Arc<str>,
     stream: Box<dyn Stream>,
     mut outgoing: mpsc::Receiver<OutgoingRequest>,
-    response_bytes_max: usize,
+    (response_bytes_max, pace): (usize, Pace),
     state: Arc<State>,
 ) {
     let (read, stream) = tokio::io::split(stream);
@@ -129,7 +133,7 @@ pub(super) async fn run(
     // The reason is stored before `pending` is dropped, because that wakes the callers.
     tokio::select! {
         () = writer.write_requests(&mut outgoing, &state) => {}
-        closure = read_responses(FrameReader::new(read, response_bytes_max), &pending, progress) => state.close(closure),
+        closure = read_responses(FrameReader::new(read, response_bytes_max), &pending, progress, pace) => state.close(closure),
         () = state.closed.notified() => {}
     }
     tracing::debug!(%address, cause = state.cause(), "connection ended");
@@ -200,8 +204,15 @@ async fn read_responses(
     mut frames: FrameReader<ReadHalf<Box<dyn Stream>>>,
     pending: &PendingCalls,
     progress: &Progress,
+    pace: Pace,
 ) -> Closure {
+    let mut was_large = false;
     loop {
+        let turn = match frames.await_len().await {
+            Ok(len) if len > LARGE_FRAME_BYTES => Box::pin(pace.turn(len)).await,
+            Ok(_) => None,
+            Err(error) => return error.into(),
+        };
         let mut frame = match frames.next().await {
             Ok(Some(frame)) if frame.is_empty() && progress.has_notices() => continue,
             Ok(Some(frame)) => frame,
@@ -211,7 +222,10 @@ async fn read_responses(
             }
             Err(FrameError::Io(error)) => return error.into(),
         };
-        let expected = pending.lock().pop_front();
+        let (expected, is_large) = (pending.lock().pop_front(), frame.len() > LARGE_FRAME_BYTES);
+        if std::mem::replace(&mut was_large, is_large) && !is_large {
+            frames.shrink();
+        }
         match (take_correlation(&mut frame), expected) {
             (Some(found), Some((expected, caller))) if found == expected => {
                 progress.answer();
@@ -224,6 +238,16 @@ async fn read_responses(
                 return Closure::Other(format!(
                     "a response has correlation id {found:?}, but {expected:?} was expected"
                 ));
+            }
+        }
+        drop(turn);
+        if is_large && memory::is_scarce() {
+            frames.shrink();
+        } else if is_large {
+            match tokio::time::timeout(KEEP_LARGE_BUFFER, frames.await_len()).await {
+                Ok(Err(error)) => return error.into(),
+                Ok(Ok(_)) => {}
+                Err(_) => frames.shrink(),
             }
         }
     }

@@ -4,9 +4,50 @@
 
 pub use std::sync::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
 use std::{
-    sync::{self, LockResult, PoisonError},
+    sync::{self, LockResult, OnceLock, PoisonError, TryLockError, TryLockResult},
     time::Duration,
 };
+
+/// How often a thread tries to take a lock before it expects a long wait.
+const ATTEMPTS: usize = 100;
+
+static LONG_WAIT: OnceLock<fn(&mut dyn FnMut())> = OnceLock::new();
+
+/// Passes every long wait for a lock to a function, which can first give the thread's other work away. This lasts as long as the
+/// process.
+#[doc(hidden)]
+pub fn wrap_long_waits(wrap: fn(&mut dyn FnMut())) {
+    LONG_WAIT.get_or_init(|| wrap);
+}
+
+fn taken<G>(attempt: impl Fn() -> TryLockResult<G>, wait: impl Fn() -> LockResult<G>) -> G {
+    let mut guard = None;
+    if let Some(wrap) = LONG_WAIT.get() {
+        take_through(*wrap, &mut |waits| {
+            guard = if waits { Some(recovered(wait())) } else { if_free(attempt()) };
+            guard.is_some()
+        });
+    }
+    guard.unwrap_or_else(|| recovered(wait()))
+}
+
+fn take_through(wrap: fn(&mut dyn FnMut()), take: &mut dyn FnMut(bool) -> bool) {
+    for _ in 0..ATTEMPTS {
+        if take(false) {
+            return;
+        }
+        std::thread::yield_now();
+    }
+    wrap(&mut || _ = take(true));
+}
+
+fn if_free<T>(result: TryLockResult<T>) -> Option<T> {
+    match result {
+        Ok(guard) => Some(guard),
+        Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+        Err(TryLockError::WouldBlock) => None,
+    }
+}
 
 fn recovered<T>(result: LockResult<T>) -> T {
     result.unwrap_or_else(PoisonError::into_inner)
@@ -24,16 +65,12 @@ impl<T> Mutex<T> {
 
     /// Blocks until no other thread has the value.
     pub fn lock(&self) -> MutexGuard<'_, T> {
-        recovered(self.0.lock())
+        taken(|| self.0.try_lock(), || self.0.lock())
     }
 
     /// Takes the value unless another thread has it.
     pub fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
-        match self.0.try_lock() {
-            Ok(guard) => Some(guard),
-            Err(sync::TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-            Err(sync::TryLockError::WouldBlock) => None,
-        }
+        if_free(self.0.try_lock())
     }
 
     /// Returns whether a thread has the value at this moment.
@@ -59,12 +96,12 @@ impl<T> RwLock<T> {
 
     /// Blocks until no thread writes.
     pub fn read(&self) -> RwLockReadGuard<'_, T> {
-        recovered(self.0.read())
+        taken(|| self.0.try_read(), || self.0.read())
     }
 
     /// Blocks until no other thread reads or writes.
     pub fn write(&self) -> RwLockWriteGuard<'_, T> {
-        recovered(self.0.write())
+        taken(|| self.0.try_write(), || self.0.write())
     }
 }
 

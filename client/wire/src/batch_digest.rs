@@ -15,6 +15,11 @@ use crate::mirror::DigestBatchesResponse;
 const BYTES_MAX: usize = 32 << 20;
 const LEADER_EPOCH_BYTES: Range<usize> = 12..16;
 
+/// The response to a request for this empty range has as its `next_offset` the end of the segments from which the broker has
+/// removed records. It is -1 if there are none, and from releases before 0.3.0.
+#[doc(hidden)]
+pub const THINNED_END: Range<i64> = -1..-1;
+
 /// Computes the digest of a range of offsets from consecutive reads.
 pub struct BatchDigester {
     remaining: Range<i64>,

@@ -89,6 +89,9 @@ pub mod kind {
     /// The disk will be full within a week.
     #[doc(hidden)]
     pub const DISK_FILLING: &str = "disk-filling";
+    /// The broker uses so much of its memory that it refuses new clients.
+    #[doc(hidden)]
+    pub const MEMORY: &str = "memory";
     /// Partitions of this broker could not be created.
     pub const MISSING_PARTITIONS: &str = "missing-partitions";
     /// Offsets are damaged, and the broker does not serve them.

@@ -63,6 +63,23 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(Some(self.buffer.split_to(whole).freeze()))
     }
 
+    /// Waits for the length that the next frame announces. It is 0 if it is negative, and at the end of the stream. The future
+    /// may be dropped.
+    ///
+    /// # Errors
+    /// The stream fails.
+    #[doc(hidden)]
+    pub async fn await_len(&mut self) -> io::Result<usize> {
+        self.fill(LENGTH_LEN).await?;
+        Ok(self.buffer.first_chunk().and_then(|len| i32::from_be_bytes(*len).try_into().ok()).unwrap_or(0))
+    }
+
+    /// Gives up the memory of earlier frames, which the next ones would otherwise reuse.
+    #[doc(hidden)]
+    pub fn shrink(&mut self) {
+        self.buffer = BytesMut::from(&self.buffer[..]);
+    }
+
     /// Reads until the buffer holds `len` bytes; false where the stream ends before the first of them.
     async fn fill(&mut self, len: usize) -> io::Result<bool> {
         while self.buffer.len() < len {

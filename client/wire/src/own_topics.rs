@@ -34,6 +34,9 @@ pub struct OwnTopic {
     pub backup: InBackup,
     /// What the edge link does with it.
     pub link: OnLink,
+    /// Whether `tidemark.sync.interval.ms` applies to it, because it changes with the traffic.
+    #[doc(hidden)]
+    pub may_sync_late: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -102,7 +105,12 @@ const fn table(name: &'static str, content: &'static str) -> OwnTopic {
         replicas_setting: None,
         backup: InBackup::Copied,
         link: OnLink::Stays,
+        may_sync_late: false,
     }
+}
+
+const fn busy_table(name: &'static str, content: &'static str) -> OwnTopic {
+    OwnTopic { may_sync_late: true, ..table(name, content) }
 }
 
 /// The log of the metadata, whose replicas are the voters. Clients cannot see it.
@@ -119,7 +127,7 @@ pub const OFFSETS: OwnTopic = OwnTopic {
     access: Access::Coordinator,
     replicas_setting: Some("offsets.topic.replication.factor"),
     backup: InBackup::Rebuilt,
-    ..table("__consumer_offsets", "the offsets of groups and the states of queues")
+    ..busy_table("__consumer_offsets", "the offsets of groups and the states of queues")
 };
 /// Transactional ids.
 pub const TRANSACTIONS: OwnTopic = OwnTopic {
@@ -127,6 +135,7 @@ pub const TRANSACTIONS: OwnTopic = OwnTopic {
     content: "the states of transactions",
     settings: &[&[("compression.type", "uncompressed"), ("unclean.leader.election.enable", "false")]],
     replicas_setting: Some("transaction.state.log.replication.factor"),
+    may_sync_late: false,
     ..OFFSETS
 };
 /// The state that exact mirrors share. Keys are placed by this number of partitions, even if the topic has more.
@@ -175,13 +184,13 @@ pub const CORE_DEVICES: OwnTopic = OwnTopic {
     ..table(CORE_REGISTRY_TOPIC, "the tenants and devices of an edge")
 };
 /// The last contacts of devices, and the usage of tenants.
-pub const DEVICE_ACTIVITY: OwnTopic = table("__tidemark_device_activity", "the last contacts of devices");
+pub const DEVICE_ACTIVITY: OwnTopic = busy_table("__tidemark_device_activity", "the last contacts of devices");
 /// The steps of commands.
 pub const CLAIMS: OwnTopic = table("__tidemark_claims", "the states of commands");
 /// The sessions of MQTT.
-pub const MQTT_SESSIONS: OwnTopic = table("__tidemark_mqtt_sessions", "the sessions of MQTT");
+pub const MQTT_SESSIONS: OwnTopic = busy_table("__tidemark_mqtt_sessions", "the sessions of MQTT");
 /// The retained messages of MQTT.
-pub const MQTT_RETAINED: OwnTopic = table("__tidemark_mqtt_retained", "the retained messages of MQTT");
+pub const MQTT_RETAINED: OwnTopic = busy_table("__tidemark_mqtt_retained", "the retained messages of MQTT");
 /// The named subscriptions of AMQP and STOMP.
 pub const SUBSCRIPTIONS: OwnTopic = table("__tidemark_amqp", "the subscriptions of AMQP and STOMP");
 

@@ -1,0 +1,46 @@
+//! Lets the large responses to clients inside a broker take turns. One new record can end the waits of a thousand readers at once.
+
+use std::{sync::LazyLock, time::Duration};
+
+use tidemark_system::memory::{self, Pool};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::sleep,
+};
+
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The size of the pool, and what is left of it.
+static POOL: LazyLock<(usize, Semaphore)> = LazyLock::new(|| {
+    let bytes = memory::share(Pool::Messages);
+    (bytes, Semaphore::new(bytes))
+});
+
+/// When a client reads a large response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pace {
+    AtOnce,
+    InTurn,
+    /// In its turn, and only if the process has memory to spare.
+    WithMemory,
+}
+
+impl Pace {
+    /// Waits until a response may be read. The turn lasts until the result is dropped.
+    pub async fn turn(self, bytes: usize) -> Option<SemaphorePermit<'static>> {
+        if self == Self::AtOnce {
+            return None;
+        }
+        loop {
+            let (all, left) = &*POOL;
+            let turn = left.acquire_many(memory::cost(bytes).min(*all) as u32).await.ok();
+            if self == Self::InTurn || !memory::is_critical() {
+                return turn;
+            }
+            drop(turn);
+            while memory::is_critical() {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+}

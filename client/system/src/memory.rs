@@ -1,0 +1,134 @@
+//! The memory of the process: one limit, the share of each pool, and how much of the limit is in use.
+//!
+//! Few brokers fill all pools at once, so the shares add up to more than a broker may take, and each connection has small
+//! buffers besides. The real use therefore counts too: see [`is_scarce`] and [`is_exhausted`].
+
+use std::{
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+
+use crate::Mutex;
+
+const MIB: usize = 1 << 20;
+/// While memory is scarce, a byte counts as this many.
+const SCARCE_FACTOR: usize = 8;
+/// Fewer bytes always count as they are, so small messages never ask for the use.
+const SMALL_BYTES: usize = 1024;
+/// The use is measured when somebody asks for it, and at most once in this time.
+const MEASURE_AFTER: Duration = Duration::from_millis(2);
+
+static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
+static STALLED_CLIENTS: AtomicU64 = AtomicU64::new(0);
+static USED: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
+
+/// A limit for the memory of a process, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limit(pub u64);
+
+/// What the memory is for. `docs/memory.md` lists the shares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pool {
+    /// The requests of Kafka clients.
+    Requests,
+    /// Large messages that arrive over MQTT or AMQP, or that wait for their subscribers. Each use has a pool of its own.
+    Messages,
+    /// The records that one protocol has not committed yet.
+    Writes,
+    /// Large bodies of HTTP requests, and likewise those of the responses.
+    HttpBodies,
+    /// The stored sessions of MQTT.
+    Sessions,
+    /// The retained messages of MQTT.
+    Retained,
+    /// The keys of the partition that is being compacted.
+    Keys,
+    /// The ids by which duplicates are found.
+    Duplicates,
+    /// The records of one volatile partition, and likewise the commands that wait for the devices of one tenant.
+    Records,
+    /// The records of all volatile partitions.
+    Volatile,
+    /// The batches that leaders keep for their followers.
+    Replication,
+    /// What a core has received from its edges and not read yet.
+    Edges,
+}
+
+impl Limit {
+    /// Returns the limit of this process. There is none before [`Self::apply`].
+    pub fn of_process() -> Self {
+        Self(LIMIT.load(Relaxed))
+    }
+
+    /// Makes this the limit of the process.
+    pub fn apply(self) {
+        LIMIT.store(self.0, Relaxed);
+    }
+
+    /// Returns the bytes of a pool.
+    pub fn share(self, pool: Pool) -> usize {
+        let (part, min, max) = match pool {
+            Pool::Requests => (4, 16 * MIB, usize::MAX),
+            Pool::Messages | Pool::Sessions | Pool::Keys => (16, 2 * MIB, 128 * MIB),
+            // The largest record must fit.
+            Pool::Writes => (16, 18 * MIB, 32 * MIB),
+            Pool::HttpBodies | Pool::Replication => (32, 2 * MIB, 16 * MIB),
+            Pool::Retained => (8, 2 * MIB, 64 * MIB),
+            Pool::Records => (16, 2 * MIB, 64 * MIB),
+            Pool::Volatile => (8, 2 * MIB, usize::MAX),
+            Pool::Duplicates => (16, 2 * MIB, 288 * MIB),
+            Pool::Edges => (8, 16 * MIB, 256 * MIB),
+        };
+        usize::try_from(self.0 / part).unwrap_or(usize::MAX).clamp(min, max)
+    }
+}
+
+/// Returns the bytes of a pool of this process.
+pub fn share(pool: Pool) -> usize {
+    Limit::of_process().share(pool)
+}
+
+/// Whether the process uses more than half of its limit. Clients are slowed down then.
+pub fn is_scarce() -> bool {
+    used_bytes() > LIMIT.load(Relaxed) / 2
+}
+
+/// Whether the process uses more than two thirds of its limit. It then refuses new clients and new state.
+pub fn is_exhausted() -> bool {
+    used_bytes() > LIMIT.load(Relaxed) / 3 * 2
+}
+
+/// Whether the process uses more than three quarters of its limit. It then reads no large records for its subscribers.
+pub fn is_critical() -> bool {
+    used_bytes() > LIMIT.load(Relaxed) / 4 * 3
+}
+
+/// Returns how much these bytes count against a pool or the limit of a connection.
+pub fn cost(bytes: usize) -> usize {
+    if bytes > SMALL_BYTES && is_scarce() { bytes.saturating_mul(SCARCE_FACTOR) } else { bytes }
+}
+
+/// Counts a client that was disconnected because it did not read while memory was scarce.
+pub fn note_stalled_client() {
+    STALLED_CLIENTS.fetch_add(1, Relaxed);
+}
+
+/// Returns the number of such clients since the start.
+pub fn stalled_clients() -> u64 {
+    STALLED_CLIENTS.load(Relaxed)
+}
+
+/// Returns the memory of the process that is in no file. It is 0 on a system that does not tell.
+#[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
+pub fn used_bytes() -> u64 {
+    let mut used = USED.lock();
+    used.take_if(|(at, _)| at.elapsed() >= MEASURE_AFTER);
+    let measure = || std::fs::read_to_string("/proc/self/status").ok().and_then(|text| anonymous_bytes(&text));
+    used.get_or_insert_with(|| (Instant::now(), measure().unwrap_or(0))).1
+}
+
+fn anonymous_bytes(status: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib << 10)
+}
