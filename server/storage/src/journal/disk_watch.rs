@@ -11,8 +11,8 @@ pub struct DiskWatch(Mutex<Calls>);
 
 #[derive(Debug, Default)]
 struct Calls {
-    /// When each running call began, the oldest first.
-    running: Vec<Instant>,
+    /// When each running call began, and whether it is an append. The oldest is first.
+    running: Vec<(Instant, bool)>,
     /// The end and the duration of the last sync.
     last_sync: Option<(Instant, Duration)>,
 }
@@ -20,7 +20,16 @@ struct Calls {
 impl DiskWatch {
     /// Runs a call that counts while it lasts.
     pub(crate) fn watch<T>(&self, call: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
+        self.watch_as(false, call)
+    }
+
+    /// Like [`Self::watch`], for a call that has the lock of a log.
+    pub(crate) fn watch_append<T>(&self, append: impl FnOnce() -> T) -> T {
+        self.watch_as(true, append)
+    }
+
+    fn watch_as<T>(&self, is_append: bool, call: impl FnOnce() -> T) -> T {
+        let began = (Instant::now(), is_append);
         self.0.lock().running.push(began);
         let result = call();
         let running = &mut self.0.lock().running;
@@ -43,7 +52,13 @@ impl DiskWatch {
 
     /// How long the oldest running call has taken so far.
     pub fn pending(&self) -> Duration {
-        self.0.lock().running.first().map_or(Duration::ZERO, Instant::elapsed)
+        self.0.lock().running.first().map_or(Duration::ZERO, |(began, _)| began.elapsed())
+    }
+
+    /// Like [`Self::pending`], for appends only.
+    pub(crate) fn pending_append(&self) -> Duration {
+        let calls = self.0.lock();
+        calls.running.iter().find(|(_, is_append)| *is_append).map_or(Duration::ZERO, |(began, _)| began.elapsed())
     }
 
     /// Like [`Self::pending`], or the duration of the last sync if that is longer.

@@ -43,9 +43,8 @@ impl Log {
         fitting.last().unwrap_or(self.active()).base_offset
     }
 
-    /// Returns the lowest log start offset that frees `bytes`, or else the one up to `limit` that frees the most. The second
-    /// number is what it frees.
-    pub(crate) fn start_that_frees(&self, bytes: u64, limit: i64) -> Option<(i64, u64)> {
+    /// Returns the lowest log start offset that frees `bytes`, or else the one up to `limit` that frees the most.
+    pub(crate) fn start_that_frees(&self, bytes: u64, limit: i64) -> Option<i64> {
         let ends = self.segments.iter().skip(1).map(|next| next.base_offset).chain([self.next_offset]);
         let (mut start, mut freed) = (self.log_start_offset, 0);
         for (segment, end) in self.segments.iter().zip(ends).take_while(|(_, end)| *end <= limit) {
@@ -54,7 +53,7 @@ impl Log {
                 break;
             }
         }
-        (start > self.log_start_offset).then_some((start, freed))
+        (start > self.log_start_offset).then_some(start)
     }
 
     /// Returns the first Raft index of the segment that contains `offset`, or `None` if that segment is compacted or

@@ -78,9 +78,9 @@ impl DefaultsRecord {
                 write_file(out, values);
             }
             Self::NewCluster(is_new) => {
- out.byte(2);
- out.flag(*is_new);
-}
+                out.byte(2);
+                out.flag(*is_new);
+            }
         }
     }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use tidemark_system::memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Bytes of one permit, so that any frame fits the semaphore's counters.
@@ -44,6 +45,7 @@ impl Budget {
     /// Waiting for the total budget while holding the address's share cannot deadlock, because holders of the total
     /// wait for nothing else.
     pub async fn charge(&self, bytes: usize) -> Charge {
+        let bytes = memory::cost(bytes);
         let own = self.acquire(bytes).await;
         let whole = match &self.whole {
             Some(whole) => whole.acquire(bytes).await,
@@ -61,7 +63,7 @@ impl Budget {
     /// Whether enough of the budget is free to keep idle buffers for reuse.
     pub fn has_headroom(&self) -> bool {
         let has_headroom = |budget: &Self| budget.free.available_permits() > budget.units as usize / 2;
-        has_headroom(self) && self.whole.as_deref().is_none_or(has_headroom)
+        has_headroom(self) && self.whole.as_deref().is_none_or(has_headroom) && !memory::is_scarce()
     }
 
     /// The unreserved bytes.

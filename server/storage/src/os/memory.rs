@@ -1,6 +1,18 @@
-//! Determines the available memory at startup from the machine's size and any cgroup limit.
+//! Determines the available memory from the machine's size and any cgroup limit, and gives unused memory back.
 
-use std::path::Path;
+use std::{
+    path::Path,
+    sync::Once,
+    time::{Duration, Instant},
+};
+
+use tidemark_system::memory::{Limit, is_scarce};
+
+/// The shortest pause between two attempts to give memory back, and the pause as a multiple of the last attempt.
+const RELEASE: (Duration, u32) = (Duration::from_secs(5), 1000);
+const RELEASE_WHILE_SCARCE: (Duration, u32) = (Duration::from_secs(1), 50);
+/// An attempt also seems long if the thread has waited for a core.
+const RELEASE_PAUSE_MAX: Duration = Duration::from_secs(20);
 
 /// The mount point of the cgroup file system.
 const CGROUPS: &str = "/sys/fs/cgroup";
@@ -22,6 +34,44 @@ pub fn resident_bytes() -> Option<u64> {
     super::platform::resident_bytes()
 }
 
+/// Sets the limit of the process, and has the allocator give back what is no longer used.
+#[doc(hidden)]
+#[allow(clippy::disallowed_methods, reason = "the heap belongs to the process, and not to a broker or a simulation")]
+pub fn keep_within(limit: Limit) {
+    static RELEASING: Once = Once::new();
+    limit.apply();
+    map_large_blocks(limit);
+    RELEASING.call_once(|| {
+        let release = || {
+            loop {
+                let began = Instant::now();
+                release_unused();
+                let (pause, time_share) = if is_scarce() { RELEASE_WHILE_SCARCE } else { RELEASE };
+                std::thread::sleep(pause.max(began.elapsed() * time_share).min(RELEASE_PAUSE_MAX));
+            }
+        };
+        if cfg!(target_env = "gnu")
+            && let Err(error) = std::thread::Builder::new().name("memory".to_owned()).spawn(release)
+        {
+            tracing::warn!(%error, "the broker cannot start the thread that gives unused memory back");
+        }
+    });
+}
+
+/// Has large blocks mapped one by one, so that they go back when they are freed. Left alone, glibc raises that size to the
+/// largest block that it has seen, and keeps twice as much for each thread.
+#[allow(unsafe_code, reason = "no safe wrapper offers this call")]
+#[cfg_attr(not(target_env = "gnu"), allow(unused_variables, reason = "other allocators give large blocks back"))]
+fn map_large_blocks(Limit(bytes): Limit) {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the calls take no pointer, and lock the main arena.
+    unsafe {
+        let block_bytes = (bytes / 256).clamp(256 << 10, 2 << 20) as libc::c_int;
+        libc::mallopt(libc::M_MMAP_THRESHOLD, block_bytes);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * block_bytes);
+    }
+}
+
 /// Returns free pages from the middle of the heap to the system, which glibc does not do by itself.
 #[allow(unsafe_code, reason = "no safe wrapper offers this call")]
 pub(crate) fn release_unused() {
@@ -32,13 +82,16 @@ pub(crate) fn release_unused() {
     }
 }
 
-/// Returns the memory limits of the process's cgroup and its ancestors (cgroup v2), and of a container (cgroup v1).
+/// Returns the memory limits of the process's cgroup and its ancestors, in both versions of cgroups.
 fn limits(own: &str, cgroups: &Path) -> impl Iterator<Item = u64> {
     let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let groups = Path::new(group).ancestors().map(|group| cgroups.join(group).join("memory.max"));
-    let container = cgroups.join("memory/memory.limit_in_bytes");
+    let group_v1 = own.lines().find_map(|line| line.split_once(":memory:/")).unwrap_or_default().1;
+    let groups = Path::new(group).ancestors().map(|group| cgroups.join(group));
+    let files = groups.flat_map(|group| ["memory.max", "memory.high"].map(|file| group.join(file)));
+    let files_v1 =
+        Path::new(group_v1).ancestors().map(|group| cgroups.join("memory").join(group).join("memory.limit_in_bytes"));
     // Without a limit, the file holds `max`, which does not parse, or in version 1 a number above the machine's memory.
-    groups.chain([container]).filter_map(|file| read(&file)?.trim().parse().ok()).collect::<Vec<u64>>().into_iter()
+    files.chain(files_v1).filter_map(|file| read(&file)?.trim().parse().ok()).collect::<Vec<u64>>().into_iter()
 }
 
 #[allow(clippy::disallowed_methods, reason = "the kernel's files, not the broker's data")]
@@ -66,6 +119,9 @@ mod tests {
         put("memory", "memory.limit_in_bytes", "9223372036854771712\n");
         put(".", "memory.max", "1000");
         assert_eq!(found("4:memory:/x\n0::/\n"), [1000, 9_223_372_036_854_771_712]);
+        put("memory/x", "memory.limit_in_bytes", "2000");
+        put(".", "memory.high", "900");
+        assert_eq!(found("4:memory:/x\n0::/\n")[..3], [1000, 900, 2000]);
         assert!(total_bytes() > 1 << 20);
     }
 }

@@ -15,6 +15,8 @@ use crate::{
 
 /// The delay before a failed compaction is retried. It is long, because the cause rarely goes away by itself.
 const RETRY: Duration = Duration::from_secs(600);
+/// The same if the disk was full, which a compaction may be the only way to change.
+const RETRY_AFTER_SHORTAGE: Duration = Duration::from_secs(10);
 
 /// `log.cleaner.*` of the broker.
 #[derive(Debug, Clone, Copy)]
@@ -96,9 +98,10 @@ impl Partitions {
             match self.compact(&partition, now_ms).await {
                 Ok(()) | Err(CompactionError::Abandoned) => {}
                 Err(error) => {
-                    let (topic_id, partition) = key;
-                    tracing::warn!(%topic_id, partition, %error, "compaction failed and will be retried in ten minutes");
-                    failed.insert(key, Instant::now() + RETRY);
+                    let is_shortage = matches!(&error, CompactionError::Log(error) if error.is_shortage());
+                    let ((topic_id, partition), pause) = (key, if is_shortage { RETRY_AFTER_SHORTAGE } else { RETRY });
+                    tracing::warn!(%topic_id, partition, %error, "compaction failed and will be retried in {pause:?}");
+                    failed.insert(key, Instant::now() + pause);
                 }
             }
         }

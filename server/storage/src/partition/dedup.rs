@@ -5,13 +5,14 @@
 //! takes the write lock and waits until the whole log is committed, so it sees every earlier append.
 //! `dedup_load` reads the log.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 use tidemark_record::{
     BatchBuilder, BatchHeader, HEADER_LEN, Records,
     dedup::{Gaps, Position, STAMP_HEADER, Search, Sequence, Stamp, Table, Verdict, WINDOW_MS},
 };
+use tidemark_system::memory::{self, Pool};
 use tidemark_system::{Mutex, MutexGuard};
 use tokio::{
     sync::{OwnedRwLockReadGuard, RwLock},
@@ -29,8 +30,8 @@ use crate::tasks::{self, TaskKind};
 
 /// A stamp whose time is this far behind the broker's clock is stored with the broker's time, so that a load finds it.
 const SENDER_LAG_MS_MAX: i64 = 3_600_000;
-/// The number of table entries that a broker keeps after a retention check, at roughly 150 bytes each.
-const BROKER_ENTRIES_MAX: usize = 2_000_000;
+/// The approximate memory of one entry of a table.
+const ENTRY_BYTES: usize = 150;
 
 /// A partition's table. It takes no memory until it is used.
 #[derive(Debug, Default)]
@@ -231,7 +232,16 @@ fn new_records(
 }
 
 impl Partitions {
-    /// Frees outdated tables, and the least recently used ones above [`BROKER_ENTRIES_MAX`]. They can be loaded again.
+    /// Counts stamps that a table is about to get, and trims the tables before they outgrow their pool.
+    #[doc(hidden)]
+    pub fn note_stamps(&self, count: usize) {
+        let step = (memory::share(Pool::Duplicates) / ENTRY_BYTES / 4) as u64;
+        if self.new_stamps.fetch_add(count as u64, Relaxed) >= step && self.new_stamps.swap(0, Relaxed) >= step {
+            self.trim_dedup_tables();
+        }
+    }
+
+    /// Frees outdated tables, and the least recently used ones above their share of the memory. They can be loaded again.
     pub(super) fn trim_dedup_tables(&self) {
         let partitions = self.all();
         let idle =
@@ -246,7 +256,9 @@ impl Partitions {
             let mut state = state.lock();
             let is_current =
                 state.epoch == partition.leading_epoch().ok() && state.now_ms() - state.used_ms <= WINDOW_MS;
-            if is_current && entries + state.table.entries() <= BROKER_ENTRIES_MAX {
+            // The table that was used last stays in any case, or each of its batches would load it again.
+            let fits = entries == 0 || entries + state.table.entries() <= memory::share(Pool::Duplicates) / ENTRY_BYTES;
+            if is_current && fits {
                 entries += state.table.entries();
             } else {
                 *state = State::default();

@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use super::{Partition, Partitions};
 use crate::{
-    log::{CompactionConfig, CompactionError, Thinned, Thinning},
+    log::{CompactionConfig, CompactionError, Log, Thinned, Thinning},
     metadata::TopicSettings,
     os::cached::when_cached,
     raft::CompactionOrder,
@@ -58,11 +58,16 @@ impl Partition {
 
     /// States whether old records of this partition make room for its new ones. It may then write longer than others.
     pub fn set_gives_way(&self, gives_way: bool) {
-        self.space_use.gives_way.store(gives_way, Relaxed);
+        self.replica.gives_way.store(gives_way, Relaxed);
     }
 
     pub fn gives_way(&self) -> bool {
-        self.space_use.gives_way.load(Relaxed)
+        self.replica.gives_way.load(Relaxed)
+    }
+
+    /// Returns the end of the segments that thinning or compaction has rewritten.
+    pub fn thinned_end(&self) -> Option<i64> {
+        self.replica.with_log(Log::thinned_end).ok()?
     }
 
     /// Returns the first offset that must stay even on a full disk.
@@ -74,13 +79,12 @@ impl Partition {
         }
     }
 
-    /// Deletes the oldest segments below `end` until they have `bytes`, if this broker leads. Returns the deleted offsets, and
-    /// the bytes that become free.
-    pub async fn delete_early(&self, bytes: u64, end: i64) -> Option<(std::ops::Range<i64>, u64)> {
+    /// Deletes the oldest segments below `end` until they have `bytes`, if this broker leads. Returns the deleted offsets.
+    pub async fn delete_early(&self, bytes: u64, end: i64) -> Option<std::ops::Range<i64>> {
         let end = end.min(self.last_stable_offset()).min(self.first_offset_kept_from_full_disk().await);
-        let (start, bytes) = self.replica.with_log(|log| log.start_that_frees(bytes, end)).ok()??;
+        let start = self.replica.with_log(|log| log.start_that_frees(bytes, end)).ok()??;
         let first = Some(self.log_start_offset()).filter(|_| self.role().leads())?;
-        self.delete_before(start).await.then_some((first..start, bytes))
+        self.delete_before(start).await.then_some(first..start)
     }
 }
 
@@ -110,10 +114,15 @@ impl Partitions {
         self.storage.await_removals().await;
     }
 
-    /// Thins this broker's replica of a partition by one pass. Returns what it has removed, also if it then failed.
-    pub async fn thin(&self, partition: &Partition, thinning: Thinning) -> (Thinned, Result<(), CompactionError>) {
+    /// Thins this broker's replica of a partition below `end` by one pass. Returns what it has removed, also if it then failed.
+    pub async fn thin(
+        &self,
+        partition: &Partition,
+        thinning: Thinning,
+        end: i64,
+    ) -> (Thinned, Result<(), CompactionError>) {
         let _turn = self.compaction_failures.lock().await;
-        let end = partition.first_offset_kept_from_full_disk().await;
+        let end = end.min(partition.first_offset_kept_from_full_disk().await);
         let order = CompactionOrder {
             config: CompactionConfig::WITHOUT_DELAYS,
             needed_from: partition.needed_from(),

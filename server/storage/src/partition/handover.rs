@@ -17,19 +17,21 @@ impl Partition {
     /// Checks that the disk has space for a client's records. If not, the client's next attempt may find another leader.
     pub(super) fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
         let checked = self.replica.check_free_space(bytes);
-        checked.or_else(|refusal| if self.may_use_reserve(bytes) { Ok(()) } else { Err(refusal) }).inspect_err(|_| {
-            // Of several writes that are refused at once, only one may start a transfer.
-            let mut last = self.handed_over.lock();
-            if last.is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {
-                return;
-            }
-            // A follower uses up its reserve, so this helps only if the others are a majority.
-            let (others, members) = self.others_in_sync();
-            if others.len() > members / 2 {
-                *last = Some(Instant::now());
-                self.transfer_leadership(others[0], "the disk is nearly full");
-            }
-        })
+        checked.or_else(|refusal| if self.may_use_reserve(bytes, true) { Ok(()) } else { Err(refusal) }).inspect_err(
+            |_| {
+                // Of several writes that are refused at once, only one may start a transfer.
+                let mut last = self.handed_over.lock();
+                if last.is_some_and(|last| last.elapsed() < FULL_DISK_PAUSE) {
+                    return;
+                }
+                // A follower uses up its reserve, so this helps only if the others are a majority.
+                let (others, members) = self.others_in_sync();
+                if others.len() > members / 2 {
+                    *last = Some(Instant::now());
+                    self.transfer_leadership(others[0], "the disk is nearly full");
+                }
+            },
+        )
     }
 
     /// Transfers the leadership if this broker leads and another member has all records.

@@ -47,6 +47,7 @@ mod partitions;
 mod presence;
 mod problems;
 mod reassignment;
+mod resolve;
 mod restored;
 mod retention;
 mod settings;

@@ -11,18 +11,12 @@ use std::{
 };
 
 use tidemark_system::{Mutex, RwLock};
-use tidemark_wire::{
-    edge::PRIORITY,
-    lifetime::{CLEANER, RETENTION_BYTES, RETENTION_MS, Rule},
-    own_topics::{is_reserved, is_state},
-};
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::{
     compaction::{CleanerConfig, FailureTimes},
     damaged::Orphans,
-    early::WhenDiskFull,
     expired_arrivals::ExpiredArrivals,
     expiry_clock::ExpiryClock,
     forecast::Samples,
@@ -30,13 +24,11 @@ use super::{
     leadership::RoleChanges,
     partition::{Partition, Shared},
     presence::{ExpectedReplica, LogOrigin},
+    resolve::is_volatile,
     settings::PartitionSettings,
 };
 use crate::{
-    metadata::{
-        Image, PartitionInfo, Topic, TopicSettings,
-        topic_config::{BrokerDefaults, ValueSource},
-    },
+    metadata::{Image, PartitionInfo, Topic, TopicSettings, topic_config::BrokerDefaults},
     os::{blocking::off_runtime, clock::Clock},
     raft::{Durability, RaftGroups, Replica, ReplicaKey, ReplicaKind, Role, Storage, StorageError},
     remote::SliceCache,
@@ -124,6 +116,10 @@ pub struct Partitions {
     pub(super) compaction_failures: tokio::sync::Mutex<FailureTimes>,
     /// The largest segment that suits the disk.
     pub(super) segment_bytes_max: AtomicU32,
+    /// The most that a volatile partition without `retention.bytes` keeps.
+    pub(super) volatile_bytes_max: AtomicU64,
+    /// The stamps that were appended since the tables of duplicates were trimmed.
+    pub(super) new_stamps: AtomicU64,
     /// The records that a full disk has cost.
     pub(super) deleted_early: AtomicU64,
     pub(super) samples: Samples,
@@ -209,6 +205,8 @@ impl Partitions {
             retention_applied: Notify::new(),
             compaction_failures: Default::default(),
             segment_bytes_max: storage.free_space().sizes().segment_bytes().into(),
+            volatile_bytes_max: AtomicU64::new(u64::MAX),
+            new_stamps: AtomicU64::new(0),
             deleted_early: AtomicU64::new(0),
             samples: Samples::default(),
             config,
@@ -292,7 +290,8 @@ impl Partitions {
             self.delete(gone.id);
         }
         let mut cached = Vec::new();
-        let changed: Vec<_> = if defaults_changed {
+        let has_volatile = changes.iter().flat_map(|(old, new)| [old, new]).flatten().any(|topic| is_volatile(topic));
+        let changed: Vec<_> = if (has_volatile && self.share_out_memory(new)) || defaults_changed {
             new.topics().collect()
         } else {
             changes.iter().filter_map(|(_, new)| *new).collect()
@@ -354,44 +353,6 @@ impl Partitions {
         if !cached.is_empty() {
             self.set_write_caching(&cached, true);
         }
-    }
-
-    fn settings_of(&self, topic: &Topic, image: &Image) -> PartitionSettings {
-        let resolved = image.topic_settings(&topic.configs, self.config.node_id, &self.config.broker_defaults);
-        let expiration_ms = image.broker_config(self.config.node_id, "producer.id.expiration.ms");
-        let expiration_ms = expiration_ms.and_then(|text| text.trim().parse().ok());
-        let mut settings =
-            PartitionSettings::of(&resolved, expiration_ms.unwrap_or(self.config.producer_id_expiration_ms));
-        if image.defaults().in_force.get(CLEANER.key).is_some_and(|value| value.eq_ignore_ascii_case("false")) {
-            settings.compaction = None;
-        }
-        settings.damaged_slices.clone_from(&topic.damaged_slices);
-        settings.is_internal = is_reserved(&topic.name);
-        settings.is_state = is_state(&topic.name);
-        settings.has_priority = topic.configs.get(PRIORITY).is_some_and(|priority| priority.trim() != "normal");
-        let (node_id, defaults) = (self.config.node_id, &self.config.broker_defaults);
-        let is_chosen = |rule: &Rule| {
-            rule.topic_key.is_some_and(|key| topic.configs.contains_key(key))
-                || image.default_of(rule, node_id, defaults).source != ValueSource::Default
-        };
-        settings.when_disk_full = WhenDiskFull::of(&resolved, is_chosen(&RETENTION_MS) || is_chosen(&RETENTION_BYTES));
-        let has_segment_size = topic.configs.contains_key("segment.bytes")
-            || image.broker_config(node_id, "log.segment.bytes").is_some()
-            || defaults.fixed.contains_key("log.segment.bytes");
-        // The size that one of Tidemark's own topics has is only an upper limit.
-        if settings.is_state || !has_segment_size {
-            settings.fit_segments(self.segment_bytes_max.load(Ordering::Relaxed));
-        }
-        settings.follow_restore(topic, image.restore());
-        settings.is_copy = topic.is_read_only();
-        let announced = topic.offset_maps.values().filter(|map| settings.is_copy && map.announced_end > 0);
-        settings.announced_ends = announced.map(|map| (map.partition, map.announced_end)).collect();
-        settings.was_copy = topic.mirror.is_some() && !settings.is_copy;
-        if let Some(hold) = &mut settings.hold {
-            hold.apply_metadata(topic);
-            self.hold_configured.notify_one();
-        }
-        settings
     }
 
     /// Brings the local replica in line with the metadata. Returns false if it must be retried.

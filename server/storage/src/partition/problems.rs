@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidemark_system::memory;
 use tidemark_wire::{
     broker::{BrokerProblem, days, kind},
     edge::EDGE_TOPIC,
@@ -13,7 +14,7 @@ use tidemark_wire::{
 use super::partitions::Partitions;
 use crate::metadata::topic_config::ValueSource;
 
-const DISK_FULL: &str = "the disk is nearly full, so the broker rejects records";
+const DISK_FULL: &str = "the disk is nearly full, so the broker rejects records of busy topics";
 const LET_HISTORY_GO: &str = "`tidemark cluster config set tidemark.disk.full=auto` lets old records make room if they are \
                               MQTT's or the core has them, and nobody has chosen their retention";
 /// A disk that refuses records sooner is a problem, once its growth has been seen for `OBSERVED_MIN`.
@@ -26,6 +27,15 @@ const DAMAGED: &str = "records on its disk are damaged, and it does not serve th
 const SLOW_SYNC: Duration = Duration::from_secs(2);
 const SLOW_SYNC_SHOWN: Duration = Duration::from_secs(15);
 
+fn describe_memory() -> String {
+    let [used, limit] = [memory::used_bytes(), memory::Limit::of_process().0].map(|bytes| bytes >> 20);
+    format!(
+        "the broker uses {used} of its {limit} MiB of memory, so it refuses new clients, subscriptions and groups, and \
+         slows down the others; disconnect clients, delete unused groups, sessions, retained messages or volatile topics, or \
+         give the broker more memory"
+    )
+}
+
 impl Partitions {
     /// Returns what an operator should know.
     pub fn problems(&self) -> Vec<BrokerProblem> {
@@ -35,6 +45,7 @@ impl Partitions {
             (kind::DISK, self.storage.lacks_space().then(|| format!("{DISK_FULL}; {}", self.advice_for_space()))),
             (kind::DISK_FILLING, self.describe_filling()),
             (kind::SLOW_DISK, self.describe_slow_disk(SLOW_SYNC)),
+            (kind::MEMORY, memory::is_exhausted().then(describe_memory)),
             (kind::DAMAGE, (self.storage.damage_count() > 0).then(|| DAMAGED.to_owned())),
             (kind::EXPIRED_RECORDS, self.describe_expired_arrivals()),
             (kind::MISSING_PARTITIONS, self.describe_missing(None)),
@@ -94,6 +105,12 @@ impl Partitions {
             self.storage.dir().display(),
             delay.as_secs_f64()
         ))
+    }
+
+    /// Whether an append has been running for longer than `limit`. Only a process that expects stalls knows that.
+    #[doc(hidden)]
+    pub fn has_hanging_write(&self, limit: Duration) -> bool {
+        self.storage.disk_watch().pending_append() > limit
     }
 
     /// Returns the free bytes of the disk that clients cannot use.

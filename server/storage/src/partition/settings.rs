@@ -2,15 +2,15 @@
 //! parsing.
 
 use tidemark_record::Compression;
+use tidemark_system::memory::{self, Pool};
+use tidemark_wire::own_topics::OwnTopic;
 
 use super::{TierSettings, early::WhenDiskFull, hold::Hold};
 use crate::{
     log::{CompactionConfig, LogConfig},
-    metadata::{DamagedSlices, TopicSettings, TopicUndo, topic_config::BATCH_BYTES_MAX},
+    metadata::{DamagedSlices, Topic, TopicSettings, TopicUndo, topic_config::BATCH_BYTES_MAX},
 };
 
-/// The memory limit of a volatile partition without `retention.bytes`.
-const VOLATILE_BYTES_MAX: i64 = 64 << 20;
 /// A volatile partition is split into this many segments, so that the oldest one can be deleted.
 const VOLATILE_SEGMENTS: i64 = 4;
 /// Held records are spread over at least this many segments, because only whole segments are deleted.
@@ -132,6 +132,17 @@ impl PartitionSettings {
         self.log.segment_bytes = self.log.segment_bytes.min(of_disk).min(of_limit.try_into().unwrap_or(u32::MAX));
     }
 
+    /// Applies `tidemark.sync.interval.ms`. A copy stays synced, because its source may delete what it has acknowledged.
+    pub(super) fn sync_at(&mut self, interval_ms: i64, topic: &Topic) {
+        let applies = match OwnTopic::of(&topic.name) {
+            Some(own) => own.may_sync_late,
+            None => !self.is_state && (self.write_caching || !topic.configs.contains_key("write.caching")),
+        };
+        if applies && !self.volatile && !self.is_copy {
+            (self.write_caching, self.flush_ms) = (true, self.flush_ms.min(interval_ms));
+        }
+    }
+
     /// Builds the settings from those of the topic and the broker's `producer.id.expiration.ms`.
     pub fn of(settings: &TopicSettings, producer_id_expiration_ms: i64) -> Self {
         let mut log = LogConfig {
@@ -156,7 +167,7 @@ impl PartitionSettings {
         if settings.volatile {
             log.deletes = true;
             if log.retention_bytes < 0 {
-                log.retention_bytes = VOLATILE_BYTES_MAX;
+                log.retention_bytes = memory::share(Pool::Records) as i64;
             }
             let share = u32::try_from(log.retention_bytes / VOLATILE_SEGMENTS).unwrap_or(u32::MAX);
             log.segment_bytes = log.segment_bytes.min(share.max(1));
@@ -227,7 +238,7 @@ mod tests {
     #[test]
     fn a_volatile_partition_is_bounded_whatever_its_topic_says() {
         let volatile = settings(&[("tidemark.storage", "volatile"), ("cleanup.policy", "compact")]);
-        assert!(volatile.log.deletes && volatile.log.retention_bytes == VOLATILE_BYTES_MAX);
+        assert!(volatile.log.deletes && volatile.log.retention_bytes == 64 << 20);
         assert_eq!(volatile.log.segment_bytes, 16 << 20);
         let small =
             settings(&[("tidemark.storage", "volatile"), ("retention.bytes", "4000"), ("write.caching", "true")]);

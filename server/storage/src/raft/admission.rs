@@ -8,7 +8,11 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use super::replica::{Durability, Replica};
+use super::{
+    ReserveUser,
+    replica::{Durability, Replica},
+};
+use crate::os::blocking::{expects_stalls, off_runtime};
 
 impl Replica {
     /// Whether frames of this size can be appended without waiting. If not, this starts whatever ends the wait.
@@ -26,6 +30,17 @@ impl Replica {
         self.durability() != Durability::Volatile && self.shared.scheduler.is_backlogged()
     }
 
+    /// Whether a follower must first give up old records, or compact them. That needs some space too, which new ones would use up.
+    pub(super) fn must_make_room(&self, bytes: usize) -> bool {
+        let lacks_space = |user| self.shared.free_space.left_for(user) < 2 * bytes as u64;
+        let is_compacted = || self.with_log(|log| !log.config().deletes).unwrap_or(false);
+        if self.gives_way.load(Ordering::Relaxed) {
+            self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::Priority)
+        } else {
+            is_compacted() && self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::State)
+        }
+    }
+
     /// Waits for a condition that consists of [`Self::is_ready_for`] and [`Self::is_backlogged`].
     pub(crate) async fn wait_until(&self, is_met: impl Fn() -> bool) {
         while !is_met() {
@@ -34,6 +49,15 @@ impl Replica {
             if !is_met() {
                 ready.await;
             }
+        }
+    }
+
+    /// Runs an append. If the process expects stalls, one that hangs holds up no other task, and shows that the disk is bad.
+    pub(super) fn watching_for_stalls<T>(&self, append: impl FnOnce() -> T) -> T {
+        if expects_stalls() && self.durability() != Durability::Volatile {
+            off_runtime(|| self.shared.journal.disk_watch().watch_append(append))
+        } else {
+            append()
         }
     }
 

@@ -89,6 +89,8 @@ pub struct Replica {
     pub(super) flushing: Mutex<Option<Vec<OnDurable>>>,
     /// Set while writers must wait, because the log is about to be synced under its lock.
     pub(super) paused: AtomicBool,
+    /// Whether its old records make room for its new ones.
+    pub(crate) gives_way: AtomicBool,
     pub(super) replacement: Mutex<Option<Replacement>>,
 }
 
@@ -174,6 +176,7 @@ impl Replica {
             unflushed: AtomicI64::new(0),
             flushing: Mutex::default(),
             paused: AtomicBool::new(false),
+            gives_way: AtomicBool::new(false),
             replacement: Mutex::default(),
         })
     }
@@ -372,6 +375,16 @@ impl Replica {
         condition: AppendCondition,
         now_ms: i64,
     ) -> Result<BatchPosition, ReplicaError> {
+        self.watching_for_stalls(|| self.write_batch(batch, header, condition, now_ms))
+    }
+
+    fn write_batch(
+        self: &Arc<Self>,
+        batch: &Bytes,
+        header: &BatchHeader,
+        condition: AppendCondition,
+        now_ms: i64,
+    ) -> Result<BatchPosition, ReplicaError> {
         let mut held = self.write_alone()?;
         let log = held.state.log_mut()?;
         if let Some(duplicate) = condition.check(log, batch, header)? {
@@ -399,8 +412,10 @@ impl Replica {
             Durability::WriteCaching => {
                 drop(held);
                 let this = Arc::clone(self);
+                // A power cut must not take a part of a transaction, or the marker that ends it.
+                let must_sync = header.attributes.is_transactional();
                 // A failed sync has already ended all waits.
-                self.when_flushed(records, false, move |flushed| _ = flushed.map(|()| this.commit(end, visible)));
+                self.when_flushed(records, must_sync, move |flushed| _ = flushed.map(|()| this.commit(end, visible)));
             }
             Durability::Volatile => {
                 if appended.opens_segment {

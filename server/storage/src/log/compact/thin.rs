@@ -117,6 +117,10 @@ pub(super) struct Sieve<'a> {
 }
 
 impl Log {
+    pub(crate) fn thinned_end(&self) -> Option<i64> {
+        (self.compacted_count() > 0).then(|| self.first_offset())
+    }
+
     /// Plans a pass below the settled mark; `None` if no segment can be thinned.
     ///
     /// # Errors
@@ -131,9 +135,12 @@ impl Log {
         let size = |place: usize| u64::from(self.segments[place].size);
         let (thinned, sealed) = (self.compacted_count(), self.cleanable_count(&config, settled, now_ms));
         let sealed = sealed.map_err(unreadable)?;
-        let is_repeated = thinned == sealed || (0..thinned).map(size).sum::<u64>() > self.size_bytes / 4 * 3;
+        let is_repeated =
+            thinned + 1 == self.segments.len() || (0..thinned).map(size).sum::<u64>() > self.size_bytes / 4 * 3;
         let (places, first_judged) = if is_repeated {
             (0..thinned, 0)
+        } else if sealed <= thinned {
+            return Ok(None);
         } else {
             let mut bytes = 0;
             let is_enough = |place: &usize| {

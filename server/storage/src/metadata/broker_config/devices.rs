@@ -28,6 +28,10 @@ pub(super) const MQTT: &[BrokerSetting] = &[
     setting("tidemark.mqtt.sys.interval.seconds", Int, Some("10"),
         "The time between updates of the figures below `$SYS`. 0 turns them off.")
         .valid(Range(0, 65_535)).added_later(),
+    setting("tidemark.mqtt.qos0.delay.ms", Int, Some("2000"),
+        "On a single broker, a steady flow of messages at QoS 0 is [written to the log](small-disks.md#wear) at this interval. \
+         MQTT's subscribers do not wait for that, but other readers and the core do.")
+        .valid(Range(0, 3_600_000)).added_later(),
     setting("tidemark.mqtt.payload.bytes.max", Int, None,
         "The size of a message's payload, up to 16777216. It raises the defaults of `tidemark.mqtt.packet.bytes.max` and \
          `message.max.bytes` as far as needed, and that of `tidemark.mqtt.retained.bytes.max` to 16 such payloads.")
@@ -60,11 +64,11 @@ pub(super) const MQTT: &[BrokerSetting] = &[
     setting("tidemark.mqtt.sessions.bytes.max", Long, Some("134217728"),
         "The size of all stored sessions, which every broker holds in memory. At the limit, new sessions that must \
          be stored and their new subscriptions are refused.")
-        .valid(Min(0)),
+        .valid(Min(0)).shown("a sixteenth of the memory, at most an eighth of the disk and 128 MiB"),
     setting("tidemark.mqtt.retained.bytes.max", Long, Some("67108864"),
         "The size of all retained messages, which every broker holds in memory. At the limit, a retained message is \
          refused unless it replaces one that is as large.")
-        .valid(Min(0)),
+        .valid(Min(0)).shown("an eighth of the memory or of the disk, at most 64 MiB"),
 ];
 
 #[rustfmt::skip]

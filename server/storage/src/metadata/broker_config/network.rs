@@ -50,10 +50,13 @@ pub(super) const NETWORK: &[BrokerSetting] = &[
     setting("socket.request.max.bytes", Int, Some("104857600"),
         "The size of the longest request.")
         .shown("100 MiB; less on machines with under 1.6 GB of memory"),
+    setting("tidemark.memory.bytes", Long, None,
+        "The memory of the broker, from which [the sizes of its buffers](memory.md) follow. Above half of it the broker \
+         slows its clients down, and above two thirds it refuses new ones.")
+        .valid(Min(32 << 20)).shown("the memory of the machine, or the limit of its control group").added_later(),
     setting("tidemark.request.memory.bytes", Long, None,
-        "The memory of all requests together. A control group's limit counts as the memory of the machine. Requests \
-         from one address get a quarter of this.")
-        .valid(Min(0)).shown("a quarter of the memory, at least 64 MiB"),
+        "The memory of all requests together. Requests from one address get a quarter of this.")
+        .valid(Min(0)).shown("a quarter of the memory, at least 16 MiB"),
     setting("max.request.partition.size.limit", Int, Some("2000"),
         "How many partitions one DescribeTopicPartitions response has at most."),
 ];

@@ -3,7 +3,7 @@
 use super::setting::{BrokerSetting, for_topics, setting};
 use crate::metadata::topic_config::{
     ConfigKind::{Boolean, Double, Int, List, Long},
-    Constraint::{Min, OneOf},
+    Constraint::{Min, OneOf, Range},
 };
 
 /// The data directory and the work on it.
@@ -23,6 +23,10 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
          count together if they arrive during one sync. That halves the bytes written and costs a second sync, and the \
          journal cannot repair these batches. It needs feature level 1.")
         .valid(Min(1)),
+    setting("tidemark.sync.interval.ms", Int, Some("0"),
+        "Above 0, a single broker acknowledges records before it syncs them, and [syncs at this interval](small-disks.md#wear). \
+         A power cut then loses the acknowledged records of up to this time.")
+        .valid(Range(0, 3_600_000)).added_later(),
     setting("tidemark.scrub.interval.ms", Long, Some("302400000"),
         "The time in which the broker reads all closed segments once to find damaged bytes (at most 32 MiB/s).")
         .valid(Min(0)),
@@ -34,7 +38,7 @@ pub(super) const STORAGE: &[BrokerSetting] = &[
         .dynamic(),
     setting("log.cleaner.dedupe.buffer.size", Long, Some("134217728"),
         "The memory for the keys of a partition while it is compacted.")
-        .dynamic(),
+        .dynamic().shown("a sixteenth of the memory, at most 128 MiB"),
     setting("log.cleaner.io.max.bytes.per.second", Double, Some("1.7976931348623157E308"),
         "How many bytes compaction reads and writes in a second at most.")
         .shown("no limit").dynamic(),

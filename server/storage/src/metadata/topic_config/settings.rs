@@ -13,6 +13,14 @@ pub struct BrokerDefaults {
     pub in_force: BTreeMap<String, String>,
 }
 
+impl BrokerDefaults {
+    /// Returns `tidemark.sync.interval.ms` if it is above 0.
+    #[doc(hidden)]
+    pub fn sync_interval_ms(&self) -> Option<i64> {
+        self.fixed.get("tidemark.sync.interval.ms")?.trim().parse().ok().filter(|ms| *ms > 0)
+    }
+}
+
 /// Where a value comes from; the numbers are DescribeConfigs' `config_source`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]

@@ -16,7 +16,7 @@ use rustix::fs::FlockOperation;
 
 use super::{DirEntry, Disk, DiskLock, File, FileSystem, OpenMode, SharedDisk, SharedFile, SharedFileSystem};
 use crate::os::{
-    blocking::debug_assert_may_wait,
+    blocking::{changing, debug_assert_may_wait, expects_stalls},
     boot,
     platform::{self, calls},
 };
@@ -60,7 +60,7 @@ impl Disk for RealDisk {
                 options.read(true).write(true).create(true).truncate(true).mode(mode_of(path.parent()) & 0o666)
             }
         };
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(RealFile::shared(changing(|| options.open(path))?))
     }
 
     fn shared(&self) -> Option<SharedDisk> {
@@ -69,17 +69,17 @@ impl Disk for RealDisk {
 
     fn open_cached(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         match calls().open_cached(path, mode != OpenMode::Read) {
-            Some(file) => Ok(Arc::new(RealFile(file?))),
+            Some(file) => Ok(RealFile::shared(file?)),
             None => self.open(path, mode),
         }
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
+        changing(|| fs::create_dir_all(path))
     }
 
     fn create_dir_like(&self, path: &Path, model: &Path) -> io::Result<()> {
-        fs::DirBuilder::new().recursive(true).mode(mode_of(Some(model))).create(path)
+        changing(|| fs::DirBuilder::new().recursive(true).mode(mode_of(Some(model))).create(path))
     }
 
     fn protect(&self, dir: &Path) -> io::Result<()> {
@@ -113,11 +113,11 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        changing(|| fs::rename(from, to))
     }
 
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::hard_link(from, to)
+        changing(|| fs::hard_link(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -193,16 +193,16 @@ impl FileSystem for RealFileSystem {
     }
 }
 
-impl File for RealFile {
-    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.0.read_at(buf, offset)
+impl RealFile {
+    fn shared(file: fs::File) -> SharedFile {
+        // Otherwise a read changes the file's inode, and can hang like a write.
+        if expects_stalls() {
+            calls().keep_access_time(&file);
+        }
+        Arc::new(Self(file))
     }
 
-    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        calls().read_cached_at(&self.0, buf, offset).unwrap_or_else(|| self.read_at(buf, offset))
-    }
-
-    fn write_all_at(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
+    fn write_parts(&self, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
         if let [part] = parts {
             return self.0.write_all_at(part, offset);
         }
@@ -222,6 +222,20 @@ impl File for RealFile {
         }
         Ok(())
     }
+}
+
+impl File for RealFile {
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.0.read_at(buf, offset)
+    }
+
+    fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        calls().read_cached_at(&self.0, buf, offset).unwrap_or_else(|| self.read_at(buf, offset))
+    }
+
+    fn write_all_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+        changing(|| self.write_parts(parts, offset))
+    }
 
     fn sync_data(&self) -> io::Result<()> {
         debug_assert_may_wait();
@@ -233,7 +247,7 @@ impl File for RealFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        changing(|| self.0.set_len(len))
     }
 
     fn modified_ms(&self) -> io::Result<Option<i64>> {
@@ -242,7 +256,7 @@ impl File for RealFile {
     }
 
     fn start_writeback(&self, offset: u64, len: u64) {
-        calls().start_writeback(&self.0, offset, len);
+        changing(|| calls().start_writeback(&self.0, offset, len));
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

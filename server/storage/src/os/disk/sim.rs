@@ -59,6 +59,8 @@ struct State {
     dir_syncs: u64,
     writes: u64,
     free_bytes: Option<u64>,
+    /// The size of the disk, if the free bytes follow from it.
+    capacity: Option<u64>,
     /// The number of power cuts so far.
     power_cuts: u64,
     delays: Delays,
@@ -183,6 +185,12 @@ impl SimDisk {
         self.0.lock().free_bytes = bytes;
     }
 
+    /// Bounds the size of all files together, also after a restart.
+    #[doc(hidden)]
+    pub fn limit_size(&self, bytes: u64) {
+        self.0.lock().capacity = Some(bytes);
+    }
+
     #[allow(clippy::panic, reason = "a test tool: a missing file is a mistake in the test")]
     /// Flips bits of a stored byte, both in the cache and on the medium.
     ///
@@ -275,9 +283,17 @@ impl State {
     }
 
     /// Returns what persists across restarts besides the files, such as the faults of the medium.
+    fn free_bytes(&self) -> Option<u64> {
+        let Some(capacity) = self.capacity else { return self.free_bytes };
+        let files = self.names.values().filter_map(|node| if let Node::File(file) = node { Some(*file) } else { None });
+        Some(
+            capacity.saturating_sub(BTreeSet::from_iter(files).iter().map(|file| self.files[*file].len() as u64).sum()),
+        )
+    }
+
     fn restarted(&self) -> Self {
         let failing = self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect();
-        Self { failing, dirs: self.dirs, power_cuts: self.power_cuts, ..Self::default() }
+        Self { failing, capacity: self.capacity, dirs: self.dirs, power_cuts: self.power_cuts, ..Self::default() }
     }
 
     /// Applies a write to lost blocks, which it either repairs or fails on.
@@ -444,11 +460,11 @@ impl Disk for SimDisk {
     }
 
     fn free_space(&self, _path: &Path) -> io::Result<u64> {
-        Ok(self.0.lock().free_bytes.unwrap_or(1 << 40))
+        Ok(self.0.lock().free_bytes().unwrap_or(1 << 40))
     }
 
     fn total_space(&self, _path: &Path) -> io::Result<u64> {
-        Ok(1 << 40)
+        Ok(self.0.lock().capacity.unwrap_or(1 << 40))
     }
 
     fn boot_id(&self) -> io::Result<String> {
@@ -529,7 +545,7 @@ impl File for SimFile {
             return Err(io::Error::from_raw_os_error(error));
         }
         state.remap_blocks(&self.path, self.file, &(offset..offset + bytes.len() as u64))?;
-        if let Some(free) = state.free_bytes {
+        if let Some(free) = state.free_bytes() {
             let grown = (offset + bytes.len() as u64).saturating_sub(state.files[self.file].len() as u64);
             state.free_bytes = Some(free.saturating_sub(grown));
             if grown > free {

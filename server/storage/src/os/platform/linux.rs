@@ -89,6 +89,11 @@ impl Calls for Linux {
         let _ = rustix::fs::fadvise(file, offset, NonZeroU64::new(len), Advice::DontNeed);
     }
 
+    fn keep_access_time(&self, file: &File) {
+        // Only the owner of a file may do this.
+        let _ = rustix::fs::fcntl_setfl(file, OFlags::NOATIME);
+    }
+
     fn can_sync_file_system(&self, dir: &File) -> bool {
         reports_failed_writes() && rustix::fs::fstatfs(dir).is_ok_and(|found| has_reliable_syncfs(found.f_type as u64))
     }

@@ -22,6 +22,9 @@ pub(in crate::os) trait Calls: Sync {
     /// Begins to write a range, so that the next sync has less to do.
     fn start_writeback(&self, _file: &File, _offset: u64, _len: u64) {}
 
+    /// Keeps reads from changing the time of the last access, if that is allowed.
+    fn keep_access_time(&self, _file: &File) {}
+
     /// If this is false, the caller syncs each file by itself.
     fn can_sync_file_system(&self, _dir: &File) -> bool {
         false

@@ -55,7 +55,7 @@ async fn thinning_spares_quiet_names_awaited_records_and_those_without_a_name() 
             }
         }
         if partition.size_bytes() > 100_000 {
-            let (thinned, result) = fixture.partitions.thin(&partition, thinning(30_000, true)).await;
+            let (thinned, result) = fixture.partitions.thin(&partition, thinning(30_000, true), i64::MAX).await;
             result.unwrap();
             assert!(thinned.records > 10 && thinned.awaited == 0 && thinned.noisiest == "camera", "{thinned:?}");
         }
@@ -81,12 +81,12 @@ async fn awaited_records_go_only_when_nothing_else_frees_space_and_the_noisy_one
     }
     let mut passes = 0;
     while let (Thinned { has_advanced: true, records, .. }, _) =
-        fixture.partitions.thin(&partition, thinning(50_000, false)).await
+        fixture.partitions.thin(&partition, thinning(50_000, false), i64::MAX).await
     {
         (passes, _) = (passes + 1, assert_eq!(records, 0));
     }
     assert!(passes > 0);
-    let (thinned, _) = fixture.partitions.thin(&partition, thinning(50_000, true)).await;
+    let (thinned, _) = fixture.partitions.thin(&partition, thinning(50_000, true), i64::MAX).await;
     assert!((25..60).contains(&thinned.awaited) && thinned.offsets == (0..thinned.records as i64), "{thinned:?}");
     assert_eq!(offsets_by_key(&partition)["awaited-command"], [command]);
 }
@@ -97,10 +97,10 @@ async fn a_log_without_names_is_not_rewritten_and_a_hold_stops_the_thinning() {
     for key in ["other", "camera"].into_iter().flat_map(|key| [key; 40]) {
         write(&partition, key, 2000).await.unwrap();
     }
-    assert_eq!(fixture.partitions.thin(&partition, thinning(30_000, true)).await.0, Thinned::default());
+    assert_eq!(fixture.partitions.thin(&partition, thinning(30_000, true), i64::MAX).await.0, Thinned::default());
     fixture.set(&[("tidemark.hold.until.mirrored", "true")]);
     fixture.apply(&[MetadataRecord::MirroredOffsets { topic_id: ID, offsets: vec![60] }]);
-    let (thinned, _) = fixture.partitions.thin(&partition, thinning(MIB, true)).await;
+    let (thinned, _) = fixture.partitions.thin(&partition, thinning(MIB, true), i64::MAX).await;
     assert!(thinned.offsets.start == 40 && (50..=60).contains(&thinned.offsets.end), "{thinned:?}");
 }
 

@@ -9,11 +9,9 @@ use std::sync::{
 
 use bytes::Bytes;
 use tidemark_record::batch::PATCHED_LEN;
+use tidemark_system::memory::{self, Pool};
 
 use super::entry::Frame;
-
-/// The cache size for all Raft groups of a broker. Further batches are read from the log.
-const KEPT_BYTES_MAX: usize = 16 << 20;
 
 /// The number of bytes that the Raft groups of one broker have cached.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +32,7 @@ impl BatchCache {
             CachedBatch { head: Bytes::copy_from_slice(head), rest: batch.slice(PATCHED_LEN..), all: self.clone() };
         let before = self.0.fetch_add(kept.size(), Ordering::Relaxed);
         // Dropping a batch that does not fit subtracts its size again.
-        (before + kept.size() <= KEPT_BYTES_MAX).then_some(kept)
+        (before + kept.size() <= memory::share(Pool::Replication)).then_some(kept)
     }
 }
 

@@ -98,6 +98,10 @@ impl RaftGroups {
             Kind::Append => {
                 let request = message::read_append(&mut fields)?;
                 check_sender(from, request.vote.leader_id.voted_for)?;
+                let bytes = request.entries.iter().map(|entry| entry.payload.size()).sum();
+                if bytes > 0 && replica.must_make_room(bytes) {
+                    return Err(stopped("its disk is nearly full"));
+                }
                 let leader = request.vote.leader_id;
                 // A leader of an older term cannot confirm this member, so it must learn of the newer one and make way.
                 let is_deposed = || replica.read().member.as_ref().is_some_and(|own| !is_followed(own, &request.vote));

@@ -70,8 +70,11 @@ struct Work {
 impl CheckpointScheduler {
     pub fn new(checkpoint_bytes: u64) -> Self {
         let (written, scrubbed) = (AtomicU64::new(0), AtomicU64::new(0));
-        let (backlog, backlog_max) =
-            (AtomicU64::new(0), (memory::total_bytes() / BACKLOG_PART).max(checkpoint_bytes.saturating_mul(2)));
+        let (backlog, backlog_max) = (
+            AtomicU64::new(0),
+            (memory::total_bytes().min(tidemark_system::memory::Limit::of_process().0) / BACKLOG_PART)
+                .max(checkpoint_bytes.saturating_mul(2)),
+        );
         Self {
             checkpoint_bytes,
             interval: AtomicU64::new(checkpoint_bytes),
@@ -198,7 +201,7 @@ pub(in crate::raft) fn run(storage: &Storage, scrub_interval: Duration) {
             }
             DueWork::Flush(replica) => {
                 // A failed flush has already reported its error to the broker.
-                let _ = replica.upgrade().map(|replica| replica.flush());
+                let _ = replica.upgrade().map(|replica| replica.flush_records());
             }
         }
     }

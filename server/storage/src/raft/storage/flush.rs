@@ -8,7 +8,7 @@ use std::{
 
 use super::captured_state::{CaptureGuard, CapturedState};
 use crate::{
-    log::LogError,
+    log::{Capture, Log, LogError},
     os::thread,
     raft::{
         consensus::RaftMember,
@@ -19,6 +19,8 @@ use crate::{
 
 /// The pause before a sync is tried again after file descriptors ran out.
 pub(super) const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(100);
+
+type CaptureLog = fn(&mut Log) -> Result<Capture, LogError>;
 
 impl Replica {
     /// Counts records that bypass the journal, and calls `done` after any sync that `flush.messages` or `must_sync`
@@ -76,8 +78,17 @@ impl Replica {
 
     /// Blocks until everything appended is durable.
     pub(in crate::raft) fn flush(&self) -> Result<(), ReplicaError> {
+        self.flush_captured(Log::capture)
+    }
+
+    /// Like [`Self::flush`], but it leaves the index rows and the producer state to the next checkpoint, which spares the disk.
+    pub(in crate::raft) fn flush_records(&self) -> Result<(), ReplicaError> {
+        self.flush_captured(|log| Ok(log.capture_written()))
+    }
+
+    fn flush_captured(&self, capture: CaptureLog) -> Result<(), ReplicaError> {
         self.unflushed.store(0, Ordering::Release);
-        let synced = self.capture().and_then(|capturing| match capturing {
+        let synced = self.capture_with(capture).and_then(|capturing| match capturing {
             Some(capturing) => capturing.sync().inspect_err(|error| {
                 if error.lacks_descriptors() {
                     self.take_back(&capturing);
@@ -115,12 +126,16 @@ impl Replica {
     /// Captures the log's unsynced files and the state to checkpoint once they are synced. Returns `None` if there is
     /// no log.
     pub(in crate::raft) fn capture(&self) -> Result<Option<CaptureGuard<'_>>, LogError> {
+        self.capture_with(Log::capture)
+    }
+
+    fn capture_with(&self, capture: CaptureLog) -> Result<Option<CaptureGuard<'_>>, LogError> {
         let syncing = self.syncing.lock();
         let mut held = self.write();
         let LockedState { state, member, bypass } = &mut *held;
         let State::Open(log) = state else { return Ok(None) };
         let idle = !log.is_dirty();
-        let capture = log.capture()?;
+        let capture = capture(log)?;
         log.close_files(idle);
         // Read this under the same lock as the log end. Entries between a capture and a switch of durability exist only
         // in segments.

@@ -6,9 +6,11 @@
 use std::{
     path::PathBuf,
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    time::Duration,
 };
 
-use tokio::sync::Notify;
+use tidemark_system::Mutex;
+use tokio::{sync::Notify, time::Instant};
 
 use super::sizes::DiskSizes;
 use crate::os::disk::SharedDisk;
@@ -48,6 +50,7 @@ pub struct FreeSpace {
     low: AtomicBool,
     /// How often space has become low.
     shortages: AtomicU64,
+    low_since: Mutex<Option<Instant>>,
     /// While space is low, the bytes that have not fitted. Smaller writes wait for them, so that the state is steady.
     wanted: AtomicU64,
     written: AtomicU64,
@@ -57,8 +60,21 @@ pub struct FreeSpace {
 
 impl FreeSpace {
     pub(super) fn new(disk: SharedDisk, dir: PathBuf, reserve_bytes: u64) -> Self {
-        let (own_bytes, kept_bytes, credit, low, shortages, wanted, written, changed) = Default::default();
-        Self { disk, dir, reserve_bytes, own_bytes, kept_bytes, credit, low, shortages, wanted, written, changed }
+        let (own_bytes, kept_bytes, credit, low, shortages, low_since, wanted, written, changed) = Default::default();
+        Self {
+            disk,
+            dir,
+            reserve_bytes,
+            own_bytes,
+            kept_bytes,
+            credit,
+            low,
+            shortages,
+            low_since,
+            wanted,
+            written,
+            changed,
+        }
     }
 
     /// Asks the file system. If the free space is unknown, writes are allowed, and fail by themselves on a full disk.
@@ -97,6 +113,10 @@ impl FreeSpace {
         self.low.load(Relaxed)
     }
 
+    pub fn has_been_low_for(&self, time: Duration) -> bool {
+        self.was_low() && self.low_since.lock().is_some_and(|since| since.elapsed() >= time)
+    }
+
     /// Returns a number that is different in each period of low space.
     pub(crate) fn shortage(&self) -> u64 {
         self.shortages.load(Relaxed)
@@ -126,7 +146,7 @@ impl FreeSpace {
     }
 
     /// Asks the file system whether `bytes` more may be written.
-    pub(super) fn query(&self, bytes: u64) -> bool {
+    pub fn query(&self, bytes: u64) -> bool {
         let (free, reserve) = (self.free_bytes(), self.reserve_bytes.saturating_add(self.kept_bytes.load(Relaxed)));
         let fits = |bytes| free >= reserve.saturating_add(bytes);
         // Space is not low just because a large request does not fit.
@@ -136,6 +156,7 @@ impl FreeSpace {
         if low != self.low.swap(low, Relaxed) {
             if low {
                 self.shortages.fetch_add(1, Relaxed);
+                *self.low_since.lock() = Some(Instant::now());
                 tracing::error!(
                     free,
                     reserve,

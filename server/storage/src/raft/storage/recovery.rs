@@ -266,6 +266,11 @@ impl Rebuild<'_> {
                     "the machine went down, so records that write.caching had not synced may be lost"
                 );
                 self.repaired = true;
+            } else if found.last.member.is_none() {
+                tracing::warn!(
+                    log = found.dir,
+                    "the machine went down, so the records since the last sync may be lost"
+                );
             }
         }
     }

@@ -57,6 +57,11 @@ impl DiskSizes {
         power_of_two_within(self.room / 48).min(1024 * MIB) as u32
     }
 
+    /// The most that a compacted table may hold by default. It takes two to three times as much.
+    pub fn table_bytes(self) -> u64 {
+        self.room / 8 / MIB * MIB
+    }
+
     /// The free space above the reserve that the broker tries to keep. Half of it has room for two segments.
     pub fn margin_bytes(self) -> u64 {
         (self.room / 10).min(4096 * MIB)
