@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use tidemark_client::{Bound, Client, Cursor, Next, Position, ReadError, TopicReader, TopicReaderConfig};
 use tidemark_server_gateway::FREE_BYTES;
 
@@ -107,6 +108,22 @@ impl Reading {
             self.reader.release_memory();
             self.reservation = Reservation::default();
         }
+    }
+
+    /// Charges a large piece of a response to the budget until it has been sent.
+    ///
+    /// # Errors
+    /// The piece exceeds the reservation, and the budget is used up.
+    #[doc(hidden)]
+    pub fn hold(&mut self, piece: Vec<u8>) -> Result<Bytes, OutOfMemory> {
+        if piece.len() <= FREE_BYTES {
+            return Ok(piece.into());
+        }
+        let piece = std::mem::take(&mut self.reservation).hold(&self.budget, piece)?;
+        if self.reservation.cover(&self.budget, self.reader.memory_bytes()).is_err() {
+            self.reader.release_memory();
+        }
+        Ok(piece)
     }
 
     /// Returns the reader and its reservation.

@@ -1,9 +1,8 @@
 //! GET with `live=sse`: `data` events carry messages, and a `control` event after each says where to continue.
 
-use std::{convert::Infallible, future::ready, time::Duration};
+use std::{future::ready, time::Duration};
 
 use axum::{
-    body::Body,
     http::{
         HeaderValue,
         header::{CACHE_CONTROL, CONTENT_TYPE},
@@ -29,6 +28,7 @@ use super::{
 };
 use crate::{
     bridge::{Bridge, missed},
+    http::piecewise,
     http::{error::Problem, headers::X_ACCEL_BUFFERING},
 };
 
@@ -59,10 +59,10 @@ pub(super) async fn follow(
             events = reader.next_events() => events.ok()?,
             () = bridge.stopped() => return None,
         };
-        Some((Ok::<_, Infallible>(events), reader))
+        Some((events, reader))
     });
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache"), (X_ACCEL_BUFFERING, "no")];
-    let mut response = (headers, Body::from_stream(once(ready(Ok(first))).chain(events))).into_response();
+    let mut response = (headers, piecewise::body(once(ready(first)).chain(events))).into_response();
     missed::add_header(response.headers_mut(), missed.as_slice());
     if !is_text {
         response.headers_mut().insert("stream-sse-data-encoding", HeaderValue::from_static("base64"));

@@ -16,6 +16,7 @@ pub(crate) mod occupancy;
 pub(crate) mod origin;
 pub(crate) mod path;
 pub(crate) mod percent;
+pub(crate) mod piecewise;
 pub(crate) mod preferences;
 pub(crate) mod proxy;
 pub(crate) mod query;

@@ -1,10 +1,9 @@
 //! Sends records as server-sent events: first the stored ones, and then each new one when it is committed. With the id
 //! of an event, a client can resume at any bridge.
 
-use std::{convert::Infallible, future::ready, time::Duration};
+use std::{future::ready, time::Duration};
 
 use axum::{
-    body::Body,
     http::{
         HeaderValue,
         header::{CACHE_CONTROL, CONTENT_TYPE},
@@ -14,7 +13,7 @@ use axum::{
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tidemark_client::{Event, Missed, Next};
-use tidemark_gateway::Reading;
+use tidemark_gateway::{Reading, ReadingError};
 use tidemark_query::RecordFilter;
 use tokio::time::{Instant, sleep_until};
 
@@ -25,7 +24,7 @@ use crate::{
         metrics::{GaugeGuard, add},
         missed,
     },
-    http::{error::Problem, headers::X_ACCEL_BUFFERING},
+    http::{error::Problem, headers::X_ACCEL_BUFFERING, piecewise},
     records::format,
 };
 
@@ -59,8 +58,8 @@ pub(crate) async fn follow(
     };
     stream.reading.pause();
     let pieces = stream::unfold(stream, async |mut stream| Some((stream.next_piece().await?, stream)));
-    let pieces = stream::once(ready(Bytes::from(opening))).chain(pieces).map(Ok::<_, Infallible>);
-    let mut response = Body::from_stream(pieces).into_response();
+    let pieces = stream::once(ready(Bytes::from(opening))).chain(pieces);
+    let mut response = piecewise::body(pieces).into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -113,9 +112,11 @@ impl Stream {
     /// Fetches stored records, or waits for new ones.
     async fn find_more(reading: &mut Reading) -> Result<Next, Problem> {
         loop {
-            match Box::pin(reading.peek(None)).await? {
-                Next::CaughtUp => reading.wait(WAIT_MAX).await?,
-                next => return Ok(next),
+            match Box::pin(reading.peek(None)).await {
+                Ok(Next::CaughtUp) => reading.wait(WAIT_MAX).await?,
+                // It has waited for memory, and a stream can wait longer.
+                Err(ReadingError::OutOfMemory(_)) => {}
+                next => return Ok(next?),
             }
         }
     }
@@ -166,7 +167,7 @@ impl Stream {
         self.left = self.left.saturating_sub(records);
         add(&self.bridge.counters.records_read, records as u64);
         add(&self.bridge.counters.bytes_read, piece.len() as u64);
-        Ok(piece.into())
+        Ok(self.reading.hold(piece)?)
     }
 
     fn next_id(&mut self) -> Result<&str, Problem> {

@@ -11,7 +11,8 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::Traffic;
-use tidemark_server_gateway::{Buffered, Reservation, Timer};
+use tidemark_server_gateway::{Buffered, Timer};
+use tidemark_system::memory;
 use tokio::time::Instant;
 
 use crate::{
@@ -51,7 +52,8 @@ pub(crate) async fn exchange(
     }
 }
 
-pub(crate) const NO_PLACE: &str = "the broker has as many connections as tidemark.amqp.connections.max allows";
+pub(crate) const NO_PLACE: &str =
+    "the broker has as many connections as tidemark.amqp.connections.max or its memory allows";
 
 /// What both protocols keep for a connection.
 pub(crate) struct Wire {
@@ -62,8 +64,6 @@ pub(crate) struct Wire {
     pub written: Vec<Unsettled>,
     /// The size of what waits for a commit, with something for each message.
     pub uncommitted_bytes: usize,
-    /// The memory of the messages that have partly arrived.
-    pub arriving: Reservation,
     /// The earliest time at which a receiver has something to do.
     pub due: Option<Instant>,
     pub is_stopping: bool,
@@ -84,7 +84,7 @@ impl Wire {
         silence_max: Option<Duration>,
         heartbeat_every: Option<Duration>,
     ) -> Self {
-        let (now, (written, uncommitted_bytes, arriving, due, is_stopping)) = (Instant::now(), Default::default());
+        let (now, (written, uncommitted_bytes, due, is_stopping)) = (Instant::now(), Default::default());
         Self {
             timer: Timer::new(NEVER),
             heard_at: now,
@@ -93,12 +93,11 @@ impl Wire {
             heartbeat_every: heartbeat_every.unwrap_or(NEVER),
             login_ends: client.expires_ms.map(|ms| instant_of(ms, client.services.cluster.now_ms())),
             refused: client.device.as_ref().and_then(|device| device.until_refused()),
-            stream,
+            stream: stream.within(client.services.arriving.clone()),
             out,
             client,
             written,
             uncommitted_bytes,
-            arriving,
             due,
             is_stopping,
         }
@@ -123,7 +122,7 @@ impl Wire {
 
     /// Whether receivers may add messages to the output.
     pub fn has_room(&self) -> bool {
-        self.out.len() < OUTPUT_BYTES && !self.stream.is_broken
+        memory::cost(self.out.len()) < OUTPUT_BYTES && !self.stream.is_broken
     }
 
     /// Logs why the broker ends the connection, and sends the last output.
@@ -225,12 +224,14 @@ pub(crate) trait Connection: Send {
                 && let Poll::Ready(len) = self.wire().stream.poll_read(context)
             {
                 if len == 0 {
-                    return Poll::Ready(Ok(false));
+                    let cause = self.wire().stream.crowded_out();
+                    return Poll::Ready(cause.map_or(Ok(false), |cause| Err(LIMIT.because(cause.to_string()))));
                 }
                 self.wire().heard_at = Instant::now();
             }
             let has_frame = may_read && self.has_frame()?;
-            self.poll_background(context, !has_frame)?;
+            let listens = !has_frame && !self.wire().stream.waits_for_room();
+            self.poll_background(context, listens)?;
             if has_frame {
                 return Poll::Ready(Ok(true));
             } else if may_read || is_congested(self.wire()) {
@@ -250,7 +251,9 @@ pub(crate) trait Connection: Send {
                             return Ok(false);
                         }
                     }
-                    self.until(|own| own.wire().uncommitted_bytes < BACKLOG_BYTES_MAX).await.map(|()| true)
+                    self.until(|own| memory::cost(own.wire().uncommitted_bytes) < BACKLOG_BYTES_MAX)
+                        .await
+                        .map(|()| true)
                 });
                 if !handling.await? {
                     return Ok(true);

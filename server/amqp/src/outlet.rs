@@ -9,6 +9,7 @@ use std::{
 use bytes::Bytes;
 use tidemark_server_gateway::{Flags, Lease};
 use tidemark_system::Mutex;
+use tidemark_system::memory;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
@@ -84,11 +85,11 @@ impl Inbox {
     }
 
     pub fn is_full(&self) -> bool {
-        self.ready_bytes >= READY_BYTES_MAX
+        memory::cost(self.ready_bytes) >= READY_BYTES_MAX
     }
 
     pub fn is_low(&self) -> bool {
-        self.ready_bytes < READY_BYTES_MAX / 4
+        memory::cost(self.ready_bytes) < READY_BYTES_MAX / 4
     }
 
     /// Returns the credit for which no message waits yet.

@@ -36,7 +36,7 @@ pub struct Permit {
 }
 
 /// A record that its caller may append.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Admitted(ProducerRecord);
 
 impl Access {
@@ -132,6 +132,14 @@ impl Admitted {
     /// Returns the record, for a transaction's own producer.
     pub fn into_record(self) -> ProducerRecord {
         self.0
+    }
+
+    /// Adds a header of the broker's own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_header(mut self, header: tidemark_client::Header) -> Self {
+        self.0.headers.push(header);
+        self
     }
 
     /// Returns the topic and the partition in which an append with a stamp looks for the record.

@@ -82,6 +82,18 @@ pub enum Reached {
     Offline,
 }
 
+/// How long a topic keeps a new record.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keeping {
+    /// For an hour at least.
+    Lasting,
+    /// Its retention may delete it sooner, or it does not exist.
+    Brief,
+    /// It is only in memory.
+    Volatile,
+}
+
 /// Adds a number to a counter or a gauge.
 pub type Metric = Box<dyn Fn(i64) + Send + Sync>;
 
@@ -121,6 +133,35 @@ pub trait LocalBroker: Send + Sync {
     fn retention_ms(&self, _topic: &str) -> Option<i64> {
         None
     }
+    #[doc(hidden)]
+    fn keeping(&self, _topic: &str) -> Keeping {
+        Keeping::Lasting
+    }
+    /// Returns `max.message.bytes` of a topic that exists.
+    #[doc(hidden)]
+    fn batch_bytes_max(&self, _topic: &str) -> Option<usize> {
+        None
+    }
+    /// Whether the disk refuses records, or takes over a second for a sync.
+    #[doc(hidden)]
+    fn has_bad_disk(&self) -> bool {
+        false
+    }
+    /// Whether the disk has too little space even for the files of an empty partition.
+    #[doc(hidden)]
+    fn has_no_space(&self) -> bool {
+        false
+    }
+    /// Whether the kernel has blocked a write of a single broker for a while, so that its logs cannot be read either.
+    #[doc(hidden)]
+    fn has_hanging_write(&self) -> bool {
+        false
+    }
+    /// Whether the disk has been full for a while, and this broker would refuse such a record.
+    #[doc(hidden)]
+    fn lacks_space_for(&self, _partition: crate::PartitionId, _bytes: usize) -> bool {
+        false
+    }
     /// Whether a topic is a mirrored copy, which takes no other records.
     fn is_read_only(&self, _topic: &str) -> bool {
         false
@@ -156,6 +197,12 @@ pub trait LocalBroker: Send + Sync {
 
     /// Reports a loss until an operator acknowledges it.
     fn report_loss(&self, _loss: Loss) {}
+
+    /// Like [`Self::report_loss`], for records that no earlier loss with this id has counted. The broker chooses the version.
+    #[doc(hidden)]
+    fn report_more_lost(&self, loss: Loss) {
+        self.report_loss(loss);
+    }
 
     /// Resolves when the reported losses survive a crash. A reader waits for that before it stores a position behind them.
     #[doc(hidden)]

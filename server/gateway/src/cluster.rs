@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
-    Client, ClientError, Damage, Delivery, Fetched, IdempotentWriter, KafkaError, ProduceError, Producer,
+    Client, ClientConfig, ClientError, Damage, Delivery, Fetched, IdempotentWriter, KafkaError, ProduceError, Producer,
     ProducerConfig, ProducerRecord, RecordPosition, StampedRecord,
     admin::NewTopic,
     error::Subject,
@@ -24,6 +24,7 @@ use tidemark_client::{
 use tidemark_jobs::{Job, Runner};
 use tidemark_record::dedup::{Gaps, Verdict};
 use tidemark_system::Mutex;
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     task::JoinHandle,
@@ -158,7 +159,7 @@ impl LocalCluster {
     pub(crate) async fn enqueue(&self, record: ProducerRecord) -> Result<PendingWrite, ProduceError> {
         let parts = record.headers.iter().map(|header| &header.value).chain([&record.key, &record.value]);
         let bytes: usize = parts.map(|part| 16 + part.as_ref().map_or(0, |part| part.len())).sum();
-        let bytes = bytes.min(TOPIC_BYTES_MAX) as u32;
+        let bytes = memory::cost(bytes).min(TOPIC_BYTES_MAX) as u32;
         let mut share = self.share_of(&record.topic).try_acquire_many_owned(bytes).ok();
         if share.is_none() {
             let waited = timeout(self.patience, self.share_of(&record.topic).acquire_many_owned(bytes)).await;
@@ -218,8 +219,11 @@ impl LocalCluster {
                 AutoCreation::WithDefaultReplicas => None,
                 AutoCreation::On => Some(self.replicas()),
             };
-            let client = Client::connect_once(self.broker.client_config(actor)).await?;
-            create(&client, NewTopic { replication_factor: replicas, partitions, ..NewTopic::new(topic) }).await
+            create(
+                self.broker.client_config(actor),
+                NewTopic { replication_factor: replicas, partitions, ..NewTopic::new(topic) },
+            )
+            .await
         };
         self.create_with(topic, actor.map_or("", |actor| &actor.principal), create).boxed()
     }
@@ -249,7 +253,9 @@ impl LocalCluster {
         }
         let topic = NewTopic { partitions, ..NewTopic::new(name).replication_factor(self.replicas()) };
         let topic = settings.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
-        self.create_with(name, "", create(&self.client, topic)).boxed()
+        let mut config = self.broker.client_config(None);
+        config.retry.timeout = self.patience;
+        self.create_with(name, "", create(config, topic)).boxed()
     }
 
     /// Encrypts under the cluster's secret, which the first use creates.
@@ -280,6 +286,10 @@ impl LocalCluster {
         create: impl Future<Output = Result<(), ClientError>>,
     ) -> Result<TopicView, ClientError> {
         if self.broker.topic(topic).is_none() {
+            // Whoever reads the topic would wait for a partition that cannot be created.
+            if self.broker.is_alone() && self.broker.has_no_space() {
+                return Err(failure(topic, KafkaError::KAFKA_STORAGE_ERROR));
+            }
             self.creating.join(format!("{topic} {creator}").as_bytes(), create).await?;
             let _ = timeout(PATIENCE, self.until_exists(topic)).await;
         }
@@ -294,11 +304,17 @@ impl LocalCluster {
 }
 
 fn producing(patience: Duration) -> ProducerConfig {
-    ProducerConfig { delivery_timeout: patience, request_bytes_max: RECORD_BYTES_MAX, ..Default::default() }
+    ProducerConfig {
+        delivery_timeout: patience,
+        request_bytes_max: RECORD_BYTES_MAX,
+        buffer_bytes: memory::share(Pool::Writes),
+        ..Default::default()
+    }
 }
 
-async fn create(client: &Client, topic: NewTopic) -> Result<(), ClientError> {
-    match client.admin().create_topics(&[topic], false).await?.pop() {
+/// Connects anew, because a slow controller would hold up all later requests on the shared connection.
+async fn create(config: ClientConfig, topic: NewTopic) -> Result<(), ClientError> {
+    match Client::connect_once(config).await?.admin().create_topics(&[topic], false).await?.pop() {
         Some((_, Err(error)))
             if error.kafka_error().is_none_or(|error| error.code != KafkaError::TOPIC_ALREADY_EXISTS) =>
         {

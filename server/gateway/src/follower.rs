@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemark_client::{
-    BatchEvent, BatchReader, FetchLimits, Fetched, Isolation, MissCause, Position, ReadError,
+    BatchEvent, BatchReader, Client, FetchLimits, Fetched, Isolation, MissCause, Position, ReadError,
     wire::{health::Loss, wanted_keys::WantedKeys},
 };
 use tokio::{task::coop::consume_budget, time::sleep};
@@ -45,7 +45,18 @@ pub struct Follower {
 impl Follower {
     /// Creates a follower without partitions, whose fetches wait up to `wait_max` for new records. With `keys`, it skips
     /// most other records, and the leaders keep an index for its next time.
-    pub fn new(protocol: Arc<Protocol>, wait_max: Duration, mut keys: Option<WantedKeys>) -> Self {
+    pub fn new(protocol: Arc<Protocol>, wait_max: Duration, keys: Option<WantedKeys>) -> Self {
+        Self::with_client(protocol.cluster.client.clone(), protocol, wait_max, keys)
+    }
+
+    /// Like [`Self::new`], with another client than the cluster's.
+    #[doc(hidden)]
+    pub fn with_client(
+        client: Client,
+        protocol: Arc<Protocol>,
+        wait_max: Duration,
+        mut keys: Option<WantedKeys>,
+    ) -> Self {
         keys.iter_mut().for_each(|keys| keys.indexes_ahead = true);
         let limits = FetchLimits {
             bytes_max: FETCH_BYTES,
@@ -53,7 +64,7 @@ impl Follower {
             isolation: Isolation::ReadCommitted,
             ..FetchLimits::default()
         };
-        let mut reader = BatchReader::new(protocol.cluster.client.clone(), limits).interrupting_waits();
+        let mut reader = BatchReader::new(client, limits).interrupting_waits();
         reader.set_keys(keys.map(Arc::new));
         Self { protocol, reader }
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tidemark_client::{Record, Traffic};
 
-use crate::{Access, Permission};
+use crate::{Access, OutOfMemory, Permission, SharedValues};
 
 /// A record whose key and headers show who wants it.
 pub struct GuardedRecord<'a> {
@@ -46,6 +46,16 @@ impl<'a> GuardedRecord<'a> {
     /// Copies the value, because a slice would keep a whole response in memory. A null value is empty.
     pub fn value(&self) -> Guarded {
         Guarded::new(self.topic, Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default()))
+    }
+
+    /// Like [`Self::value`], but a large value is copied only if nobody holds it yet.
+    ///
+    /// # Errors
+    /// See [`SharedValues::copy`].
+    #[doc(hidden)]
+    pub fn shared_value(&self, values: &SharedValues, may_wait: bool) -> Result<Guarded, OutOfMemory> {
+        let value = values.copy(self.record.offset, self.value.as_deref().unwrap_or_default(), may_wait)?;
+        Ok(Guarded::new(self.topic, value))
     }
 }
 

@@ -17,6 +17,7 @@
 
 mod access;
 mod append;
+mod arriving;
 mod broker;
 mod buffered;
 mod cluster;
@@ -33,6 +34,7 @@ mod memory_budget;
 mod operator;
 mod pending;
 mod protocol;
+mod shared_values;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -42,6 +44,10 @@ mod worker;
 
 pub use access::Access;
 pub use append::{Admitted, AppendRefusal, Permit};
+#[doc(hidden)]
+pub use arriving::{Arrivals, CrowdedOut};
+#[doc(hidden)]
+pub use broker::Keeping;
 pub use broker::{Actor, AutoCreation, LocalBroker, Metric, Permission, Reached, TopicView};
 pub use buffered::Buffered;
 pub use cluster::{LocalCluster, PendingWrite, digest};
@@ -58,6 +64,8 @@ pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
 pub use operator::OperatorWork;
 pub use pending::Pending;
 pub use protocol::Protocol;
+#[doc(hidden)]
+pub use shared_values::SharedValues;
 pub use table::{StateTable, rows_under};
 pub use wakeups::{Flags, Timer};
 pub use websocket::WebSocketRules;

@@ -7,6 +7,7 @@ use futures_util::{
     future::BoxFuture,
     stream::{BoxStream, SelectAll, repeat},
 };
+use tidemark_system::memory;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, timeout_at},
@@ -62,9 +63,9 @@ impl Protocol {
         }
         let [places, surplus] = [connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
         while let Some(((address, handshake), (rules, settings))) = all.next().await {
-            let place = places.clone().try_acquire_owned();
-            let (has_place, deadline, serve) = (place.is_ok(), Instant::now() + GREETING_WITHIN, serve.clone());
-            let Ok(_place) = place.or_else(|_| surplus.clone().try_acquire_owned()) else {
+            let place = places.clone().try_acquire_owned().ok().filter(|_| !memory::is_exhausted());
+            let (has_place, deadline, serve) = (place.is_some(), Instant::now() + GREETING_WITHIN, serve.clone());
+            let Some(_place) = place.or_else(|| surplus.clone().try_acquire_owned().ok()) else {
                 (self.closed)(1);
                 continue;
             };

@@ -1,9 +1,10 @@
 //! A memory budget for large requests or responses. Small ones need no reservation, so they get through even if large
-//! ones have used up the budget.
+//! ones have used up the budget. While the memory of the process is scarce, all bytes count several times.
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use tidemark_system::memory;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
@@ -61,6 +62,7 @@ impl MemoryBudget {
     /// # Errors
     /// Not enough memory was released in time.
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, OutOfMemory> {
+        let bytes = memory::cost(bytes);
         if bytes <= self.exempt_bytes {
             return Ok(Reservation(None));
         }
@@ -108,8 +110,10 @@ impl Reservation {
     /// # Errors
     /// The budget is used up. The reservation keeps its size.
     pub fn resize(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), OutOfMemory> {
-        let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.min(budget.bytes as usize) };
         let held = self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        // What is reserved already does not become dearer, so shrinking never fails.
+        let bytes = if bytes <= held { memory::cost(bytes).min(held) } else { memory::cost(bytes) };
+        let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.min(budget.bytes as usize) };
         if held < needed {
             let more = u32::try_from(needed - held).map_err(|_| OutOfMemory)?;
             let more = Arc::clone(&budget.free).try_acquire_many_owned(more).map_err(|_| OutOfMemory)?;

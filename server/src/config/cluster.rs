@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use super::{address::plain_host_port, error::ConfigError, security::controller_address, settings::Settings};
-use crate::{os::memory, transport::PeerTls};
+use crate::transport::PeerTls;
 
 /// A loaded member takes up to 1 MB, and all together may take an eighth of the memory.
 const MEMORY_PER_LOADED_MEMBER: u64 = 8 << 20;
@@ -95,7 +95,7 @@ impl ClusterConfig {
         };
         let heartbeat_interval_ms = settings.value("broker.heartbeat.interval.ms")?;
         let loaded_members_max = match settings.value::<i64>("tidemark.raft.loaded.max")? {
-            ..0 => (memory::total_bytes() / MEMORY_PER_LOADED_MEMBER) as usize,
+            ..0 => (settings.memory()?.0 / MEMORY_PER_LOADED_MEMBER) as usize,
             limit => limit as usize,
         };
         let wanted_id = super::config::cluster_id(settings)?;

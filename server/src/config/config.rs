@@ -8,7 +8,7 @@ use super::{
     connections,
     disk::SEGMENTS_PER_SNAPSHOT,
     error::ConfigError,
-    groups,
+    groups, memory,
     mirror::MirrorSettings,
     placeholders::{fill_placeholders, with_placeholder},
     security::SecurityConfig,
@@ -106,8 +106,17 @@ impl Config {
         let mut in_force = in_force(node_id, &net, cluster.as_ref(), &security);
         let http_connections_max = connections::http_connections_max(settings)?;
         in_force.insert("tidemark.http.connections.max".to_owned(), http_connections_max.to_string());
+        in_force.insert(memory::LIMIT.to_owned(), settings.memory()?.0.to_string());
+        for (key, _) in memory::POOLS {
+            in_force.insert(key.to_owned(), settings.bytes(key)?.to_string());
+        }
         let broker_defaults = settings.broker_defaults(node_id, in_force);
         storage.standalone = cluster.as_ref().is_none_or(|cluster| cluster.voters.is_empty());
+        if settings.value::<i32>(SYNC_INTERVAL)? > 0 && !storage.standalone {
+            let why = "only a single broker can sync at an interval, because a cluster that loses acknowledged records on most \
+                       of its brokers elects no leader. Remove the setting, or set write.caching on single topics";
+            return Err(ConfigError::value(SYNC_INTERVAL, why.to_owned()));
+        }
         let metadata_snapshot_bytes: u64 = settings.value("metadata.log.max.record.bytes.between.snapshots")?;
         Ok(Self {
             journal_bypass_bytes: settings.value("tidemark.journal.bypass.bytes")?,
@@ -176,7 +185,6 @@ fn in_force(
     holds("node.id", Some(node_id.to_string()));
     holds("broker.id", Some(node_id.to_string()));
     holds("socket.request.max.bytes", Some(net.request_bytes_max.to_string()));
-    holds("tidemark.request.memory.bytes", Some(net.memory_bytes_max.to_string()));
     let listener = cluster.map(|cluster| cluster.raft_listener.to_string());
     let advertised = cluster.and_then(|cluster| cluster.raft_advertised.as_ref());
     holds("tidemark.raft.advertised", advertised.map(|(host, port)| format!("{host}:{port}")).or(listener.clone()));
@@ -203,6 +211,7 @@ fn api_config(settings: &Settings<'_>) -> Result<ApiConfig, ConfigError> {
 }
 
 const METRICS_NAMES: usize = 200;
+const SYNC_INTERVAL: &str = "tidemark.sync.interval.ms";
 
 #[cfg(test)]
 mod tests {

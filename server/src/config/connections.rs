@@ -3,13 +3,8 @@
 use std::time::Duration;
 
 use super::{error::ConfigError, settings::Settings};
-use crate::{
-    net::NetConfig,
-    os::{descriptors, memory},
-};
+use crate::{net::NetConfig, os::descriptors};
 
-/// The minimum memory for requests, which holds four of the longest.
-const REQUEST_MEMORY_BYTES_MIN: u64 = 64 << 20;
 /// The request size limit on the smallest machines.
 const REQUEST_BYTES_MAX_MIN: usize = 16 << 20;
 
@@ -19,8 +14,7 @@ const REQUEST_BYTES_MAX_MIN: usize = 16 << 20;
 /// The first invalid value.
 pub fn config(settings: &Settings<'_>) -> Result<NetConfig, ConfigError> {
     let default = NetConfig::default();
-    let memory_bytes_max = settings.if_set("tidemark.request.memory.bytes")?;
-    let memory_bytes_max = memory_bytes_max.unwrap_or_else(|| request_memory_bytes(memory::total_bytes()));
+    let memory_bytes_max = settings.bytes("tidemark.request.memory.bytes")?;
     let request_bytes_max = (memory_bytes_max / 4).clamp(REQUEST_BYTES_MAX_MIN, default.request_bytes_max);
     Ok(NetConfig {
         request_bytes_max: settings.if_set("socket.request.max.bytes")?.unwrap_or(request_bytes_max),
@@ -44,8 +38,8 @@ const HTTP_CONNECTION_BYTES: u64 = 256 << 10;
 /// # Errors
 /// The value is invalid.
 pub fn http_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigError> {
-    let default = || (descriptors::limit() / 2).min(memory::total_bytes() / HTTP_CONNECTION_BYTES).clamp(1, 1_000_000);
-    Ok(settings.if_set("tidemark.http.connections.max")?.unwrap_or_else(|| default() as usize))
+    let default = (descriptors::limit() / 2).min(settings.memory()?.0 / HTTP_CONNECTION_BYTES).clamp(1, 1_000_000);
+    Ok(settings.if_set("tidemark.http.connections.max")?.unwrap_or(default as usize))
 }
 
 /// Returns `tidemark.mqtt.connections.max`.
@@ -61,13 +55,8 @@ pub fn mqtt_connections_max(settings: &Settings<'_>) -> Result<usize, ConfigErro
 /// # Errors
 /// The value is invalid.
 pub fn connections_max(settings: &Settings<'_>, key: &'static str) -> Result<usize, ConfigError> {
-    let default = || (descriptors::limit() / 4 * 3).min(memory::total_bytes() / (32 << 10)).clamp(1, 10_000_000);
-    Ok(settings.if_set(key)?.unwrap_or_else(|| default() as usize))
-}
-
-/// Requests get a quarter of the memory. The rest is left to the page cache, which serves reads.
-fn request_memory_bytes(total_bytes: u64) -> usize {
-    usize::try_from((total_bytes / 4).max(REQUEST_MEMORY_BYTES_MIN)).unwrap_or(usize::MAX)
+    let default = (descriptors::limit() / 4 * 3).min(settings.memory()?.0 / (32 << 10)).clamp(1, 10_000_000);
+    Ok(settings.if_set(key)?.unwrap_or(default as usize))
 }
 
 #[cfg(test)]
@@ -80,11 +69,9 @@ mod tests {
     }
 
     #[test]
-    fn requests_have_a_quarter_of_the_memory_and_never_too_little() {
-        assert_eq!(request_memory_bytes(8 << 30), 2 << 30);
-        assert_eq!(request_memory_bytes(100 << 20), 64 << 20);
+    fn requests_have_a_quarter_of_the_memory() {
         let default = resolve(&[]).unwrap().memory_bytes_max;
-        assert_eq!(default, request_memory_bytes(memory::total_bytes()));
+        assert_eq!(default as u64, crate::os::memory::total_bytes() / 4);
         let configured = resolve(&[("tidemark.request.memory.bytes", "1048576")]).unwrap();
         assert_eq!(configured.memory_bytes_max, 1 << 20);
         assert!(resolve(&[("tidemark.request.memory.bytes", "a lot")]).is_err());

@@ -6,6 +6,7 @@ use crate::raft::DiskSizes;
 const RESERVE: &str = "tidemark.disk.reserve.bytes";
 const CHECKPOINT: &str = "tidemark.checkpoint.bytes";
 const SNAPSHOT: &str = "metadata.log.max.record.bytes.between.snapshots";
+const TABLES: [&str; 2] = ["tidemark.mqtt.retained.bytes.max", "tidemark.mqtt.sessions.bytes.max"];
 
 /// The log before a snapshot is deleted in whole segments, so a segment must be smaller than the snapshot interval.
 pub(super) const SEGMENTS_PER_SNAPSHOT: u64 = 4;
@@ -26,6 +27,13 @@ impl Config {
                 defaults.in_force.insert(key.to_owned(), fitting.to_string());
             }
         }
+        for key in TABLES.into_iter().filter(|key| !defaults.fixed.contains_key(*key)) {
+            let is_larger = |bytes: &&mut String| bytes.parse().is_ok_and(|bytes: u64| bytes > sizes.table_bytes());
+            if let Some(bytes) = defaults.in_force.get_mut(key).filter(is_larger) {
+                *bytes = sizes.table_bytes().to_string();
+            }
+        }
+        partitions.broker_defaults.in_force.clone_from(&defaults.in_force);
         partitions.metadata_segment_bytes =
             partitions.metadata_segment_bytes.min(controller.snapshot_bytes / SEGMENTS_PER_SNAPSHOT);
         storage.journal.file_bytes_max = storage.journal.file_bytes_max.min(sizes.journal_file_bytes());
@@ -43,6 +51,7 @@ mod tests {
         let small = config.fitted_to(DiskSizes::of(128 << 20));
         assert_eq!((small.storage.reserve_bytes, small.storage.checkpoint_bytes), (50_000_000, 2 << 20));
         assert_eq!(small.controller.broker_defaults.in_force[CHECKPOINT], "2097152");
+        assert_eq!(small.partitions.broker_defaults.in_force[TABLES[0]], "16777216");
         assert_eq!(format!("{:?}", config.fitted_to(DiskSizes::of(1 << 40))), format!("{config:?}"));
     }
 }

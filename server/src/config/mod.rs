@@ -12,6 +12,7 @@ mod disk;
 mod error;
 mod groups;
 mod link;
+mod memory;
 mod mirror;
 mod placeholders;
 mod remote;

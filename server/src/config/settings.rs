@@ -116,7 +116,7 @@ impl<'a> Settings<'a> {
         Ok(CleanerConfig {
             enabled: self.value("log.cleaner.enable")?,
             backoff_ms: self.value("log.cleaner.backoff.ms")?,
-            map_bytes: self.value("log.cleaner.dedupe.buffer.size")?,
+            map_bytes: self.bytes("log.cleaner.dedupe.buffer.size")?,
             bytes_per_second: self.value("log.cleaner.io.max.bytes.per.second")?,
         })
     }

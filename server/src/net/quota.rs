@@ -3,7 +3,7 @@
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, memory};
 use tokio::time::Instant;
 
 use super::config::NetConfig;
@@ -58,6 +58,8 @@ pub(super) enum AdmissionError {
     PerIp,
     #[error("the address connects too often")]
     Rate,
+    #[error("the broker uses two thirds of tidemark.memory.bytes")]
+    Memory,
 }
 
 impl AdmissionError {
@@ -66,6 +68,7 @@ impl AdmissionError {
             Self::Total => "total",
             Self::PerIp => "per_ip",
             Self::Rate => "rate",
+            Self::Memory => "memory",
         }
     }
 }
@@ -100,6 +103,10 @@ impl Quota {
         let mut state = self.state.lock();
         if state.open >= limits.all {
             return Err(AdmissionError::Total);
+        }
+        // The operator's commands on the same machine must still work.
+        if !ip.is_loopback() && memory::is_exhausted() {
+            return Err(AdmissionError::Memory);
         }
         if state.addresses.len() >= ADDRESSES_KEPT {
             state.addresses.retain(|_, address| address.open > 0 || now < address.window_start + RATE_WINDOW);

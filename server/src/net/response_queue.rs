@@ -6,6 +6,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use tidemark_system::memory;
 use tokio::time::Instant;
 
 use super::close::Close;
@@ -61,7 +62,7 @@ impl ResponseQueue {
 
     /// Whether the connection may read another request.
     pub(super) fn may_read(&self, pipelined_max: usize) -> bool {
-        self.queue.len() < pipelined_max && self.held_bytes < HELD_BYTES_MAX && !self.is_exclusive()
+        self.queue.len() < pipelined_max && memory::cost(self.held_bytes) < HELD_BYTES_MAX && !self.is_exclusive()
     }
 
     /// Returns whether a pending request blocks further reads.

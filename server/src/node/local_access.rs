@@ -88,9 +88,15 @@ impl LocalAccess {
 
     /// Returns how long a topic keeps its records, unless it has no such limit.
     pub fn retention_ms(&self, topic: &str) -> Option<i64> {
-        let image = self.0.controller.image();
-        let settings = self.0.controller.topic_settings(&image, &image.topic(topic)?.configs);
+        let settings = self.topic_settings(topic)?;
         (settings.deletes && settings.retention_ms >= 0).then_some(settings.retention_ms)
+    }
+
+    /// Returns the settings of a topic on this broker.
+    #[doc(hidden)]
+    pub fn topic_settings(&self, topic: &str) -> Option<crate::metadata::TopicSettings> {
+        let image = self.0.controller.image();
+        Some(self.0.controller.topic_settings(&image, &image.topic(topic)?.configs))
     }
 
     /// Whether any quota applies to a client.

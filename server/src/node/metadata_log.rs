@@ -111,7 +111,7 @@ impl PartitionLog {
         tracing::warn!(
             node_id,
             ?within,
-            "the metadata change was not committed in time; check that a majority of the voters is running"
+            "the metadata change was not committed in time; check the disk, and that a majority of the voters is running"
         );
         ProposeError::NotController { leader: None }
     }

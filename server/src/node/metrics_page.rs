@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tidemark_system::memory as pools;
+
 use super::node::Node;
 use crate::{
     api::BrokerServices,
@@ -57,12 +59,11 @@ impl Node {
         );
         let total = gauge("tidemark_disk_total_bytes", "size of the disk of the data directory");
         let pending = gauge("tidemark_disk_pending_milliseconds", "time that the oldest unfinished sync has taken");
-        let full_in =
-            gauge("tidemark_disk_full_in_seconds", "time until the disk is full, or -1 if it does not fill up");
+        let full_in = gauge("tidemark_disk_full_in_hours", "time until the disk is full, or -1 if it does not fill up");
         let early = "records that were deleted before their retention had ended, because the disk was nearly full";
         let early = registry.counter("tidemark_records_deleted_early_total", early, &[]);
         move || {
-            full_in.set(partitions.disk_full_in().map_or(-1, |left| left.as_secs() as i64));
+            full_in.set(partitions.disk_full_in().map_or(-1, |left| (left.as_secs() / 3600) as i64));
             early.raise_to(partitions.deleted_early());
             pending.set(storage.disk_watch().pending().as_millis() as i64);
             failing.set(broker.upgrade().map_or(0, |broker| broker.failing_routes() as i64));
@@ -147,9 +148,18 @@ fn sample(broker: &BrokerServices, registry: &Registry) {
         ("tidemark_open_files", "open files and sockets", descriptors::open().unwrap_or(0)),
         ("tidemark_open_files_max", "the limit of open files", descriptors::limit() as usize),
         ("tidemark_resident_memory_bytes", "resident memory", memory::resident_bytes().unwrap_or(0) as usize),
+        ("tidemark_memory_used_bytes", "the memory that counts against the limit", pools::used_bytes() as usize),
+        ("tidemark_memory_limit_bytes", "tidemark.memory.bytes", pools::Limit::of_process().0 as usize),
     ] {
         registry.gauge(name, help, &[]).set(value.try_into().unwrap_or(i64::MAX));
     }
+    registry
+        .counter(
+            "tidemark_stalled_clients_total",
+            "clients that did not read while memory was scarce, and were disconnected",
+            &[],
+        )
+        .raise_to(pools::stalled_clients());
     let [records, bytes] = broker.partitions.intake();
     registry
         .counter("tidemark_records_in_total", "records that this broker has taken in as a leader", &[])

@@ -7,7 +7,9 @@ use tidemark_wire::broker::kind;
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    cluster::{Cluster, Follower, become_standalone, check_certified_id, end_groups, lead_metadata, until_stopped},
+    cluster::{
+        Cluster, Follower, Metadata, become_standalone, check_certified_id, end_groups, lead_metadata, until_stopped,
+    },
     error::{RunError, StartError},
     local_connector::{BridgeStream, LocalConnector},
     metadata_log::{self, PartitionLog},
@@ -87,6 +89,7 @@ impl Node {
         let starting = registry.gauge("tidemark_starting", "1 while the broker recovers or waits for its cluster", &[]);
         starting.set(1);
         descriptors::raise_limit();
+        crate::os::memory::keep_within(config.memory());
         let config = &config.fitted_to(off_runtime(|| DiskSizes::measure(&disk, &config.storage.dir)));
         let storage = off_runtime(|| open_storage(disk.clone(), config, &clock, &random))?;
         let stop = watch::Sender::new(false);
@@ -126,6 +129,10 @@ impl Node {
             Some(links) => controller.following(links.transport.liveness().clone()).in_cluster(Box::new(links)),
             None => controller,
         });
+        if cluster.is_none() {
+            let metadata = Metadata { partitions: partitions.clone(), controller: controller.clone() };
+            until_stopped(TaskKind::Metadata, stop.subscribe(), async move { metadata.follow_records().await });
+        }
         let modules = (&partitions, &controller, &follower);
         register(cluster.as_ref(), config, &storage, modules, &advertised, (&random, stop.subscribe())).await?;
 

@@ -144,7 +144,7 @@ impl Amqp {
             self.partial_bytes <= 32 * bytes_max.min(1 << 20),
             "the client has begun too many large messages at once",
         )?;
-        self.wire.arriving.resize(&self.wire.client.services.arriving, self.partial_bytes)?;
+        self.wire.stream.keep_parts(self.partial_bytes);
         Ok(complete)
     }
 

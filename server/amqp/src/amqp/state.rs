@@ -121,7 +121,10 @@ impl Amqp {
                         .inspect(|(id, _)| session.abandoned = session.abandoned.max(Some(*id)));
                     return outgoing.receiver.close(unsettled.map(|(_, (_, message))| message), is_lost, deletes);
                 }
-                Role::Incoming(incoming) => self.partial_bytes -= incoming.partial_len(),
+                Role::Incoming(incoming) => {
+                    self.partial_bytes -= incoming.partial_len();
+                    self.wire.stream.keep_parts(self.partial_bytes);
+                }
                 Role::Detached => {}
             }
         }

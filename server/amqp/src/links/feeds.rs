@@ -148,7 +148,8 @@ impl Feed {
     }
 
     async fn run(self: Arc<Self>) {
-        let (topic, mut follower) = (&self.source.topic, Follower::new(self.services.protocol.clone(), WAIT_MAX, None));
+        let (topic, Services { reading, protocol, .. }) = (&self.source.topic, &*self.services);
+        let mut follower = Follower::with_client(reading.clone(), protocol.clone(), WAIT_MAX, None);
         let (mut changes, mut missed) = (self.services.cluster.broker.changes(), 0);
         self.positions.lock().iter().for_each(|(index, position)| follower.seek(topic, *index, *position));
         changes.mark_changed();

@@ -85,7 +85,7 @@ impl Receiver {
         if let Some(name) = subscription {
             let subscription =
                 self.subscription.insert(name.open(&client, topic, &wish.selector, wish.no_local).await?.into());
-            let queue = Queue::new(client.services.cluster.client.clone(), &subscription.row.group, topic).committed();
+            let queue = Queue::new(client.services.reading.clone(), &subscription.row.group, topic).committed();
             self.need(topic, Some(queue.group()))?;
             return QueueWorker::join(&client, queue, &self.outlet, true).map(Source::Queue);
         } else if replays || is_topic {
@@ -96,7 +96,7 @@ impl Receiver {
 
     async fn open_queue(&self, group: &str, topic: &str, from: Option<OffsetSpec>, wish: &Wish) -> Result<Source> {
         let services = &self.client.services;
-        let queue = Queue::new(services.cluster.client.clone(), group, topic).committed();
+        let queue = Queue::new(services.reading.clone(), group, topic).committed();
         if services.cluster.broker.topic(topic).is_some()
             && let Err(error) = queue.open(from).await
         {

@@ -7,10 +7,14 @@ use std::{
     time::Duration,
 };
 
-use tidemark_client::wire::own_topics::{CORE_DEVICES, DEVICES};
+use tidemark_client::{
+    Client,
+    wire::own_topics::{CORE_DEVICES, DEVICES},
+};
 use tidemark_devices::DeviceService;
-use tidemark_server_gateway::{Flags, LocalCluster, MemoryBudget, Metric, Protocol};
+use tidemark_server_gateway::{Arrivals, Flags, LocalCluster, MemoryBudget, Metric, Protocol};
 use tidemark_system::Mutex;
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
@@ -27,8 +31,6 @@ use crate::{
 pub(crate) const RECHECK: u8 = 2;
 pub(crate) const STOPPING: u8 = 4;
 const RECHECK_PAUSE: Duration = Duration::from_millis(250);
-/// The memory for large messages that are arriving, and as much again for open transactions.
-const BUDGET_BYTES: usize = 128 << 20;
 /// Each replay, browser, selector on a queue and subscriber that has fallen behind reads the log by itself.
 const OWN_READERS_MAX: usize = 1000;
 
@@ -51,7 +53,9 @@ pub(crate) struct Services {
     pub protocol: Arc<Protocol>,
     pub router: Arc<Router>,
     pub devices: Arc<DeviceService>,
-    pub arriving: MemoryBudget,
+    /// Reads the records for receivers, who may never take them.
+    pub(super) reading: Client,
+    pub arriving: Arc<Arrivals>,
     pub(super) uncommitted: MemoryBudget,
     /// The flags of each client, by their address.
     pub(super) clients: Mutex<BTreeMap<usize, Arc<Flags>>>,
@@ -99,8 +103,9 @@ impl Services {
         );
         Arc::new(Self {
             protocol: Arc::new(protocol),
-            arriving: MemoryBudget::new(BUDGET_BYTES).exempting(128 << 10),
-            uncommitted: MemoryBudget::new(BUDGET_BYTES).exempting(4 << 10),
+            reading: cluster.client.waiting_for_memory(),
+            arriving: Arrivals::new(memory::share(Pool::Messages), 128 << 10),
+            uncommitted: MemoryBudget::new(memory::share(Pool::Messages)).exempting(4 << 10),
             producers: Producers::new(),
             own_readers: Arc::new(Semaphore::new(OWN_READERS_MAX)),
             accepted: metric(

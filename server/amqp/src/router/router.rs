@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_client::Environment;
 use tidemark_server_gateway::{LocalBroker, MemoryBudget, digest};
 use tidemark_system::Mutex;
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep},
@@ -13,8 +14,7 @@ use tokio::{
 use super::table::{Role, Table};
 use crate::outlet::Outlet;
 
-/// The memory for unstored messages. Small ones are bounded by their senders' credit alone.
-const BUDGET_BYTES: usize = 128 << 20;
+/// Unstored messages up to this size are bounded by their senders' credit alone.
 const SMALL_BYTES: usize = 4 << 10;
 /// A client that moves to this broker can be here before the news that it has left the other.
 const HANDOVER_MAX: Duration = Duration::from_millis(500);
@@ -47,7 +47,7 @@ impl Router {
     /// Creates a router without neighbours. [`Self::run`] finds those of its site.
     pub fn new(broker: Arc<dyn LocalBroker>, environment: Environment) -> Arc<Self> {
         let (budget, (table, is_active, has_waiting, own_replies)) =
-            (MemoryBudget::new(BUDGET_BYTES).exempting(SMALL_BYTES), Default::default());
+            (MemoryBudget::new(memory::share(Pool::Messages)).exempting(SMALL_BYTES), Default::default());
         Arc::new(Self { broker, environment, table, budget, is_active, has_waiting, own_replies })
     }
 

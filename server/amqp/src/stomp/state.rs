@@ -199,10 +199,8 @@ impl Stomp {
     }
 
     fn frame_len(&mut self) -> Result<Option<usize>> {
-        let Wire { stream, arriving, client, .. } = &mut self.wire;
-        let len = self.scanner.len(&mut stream.input, client.services.config.message_bytes_max)?;
-        arriving.resize(&client.services.arriving, stream.input.len())?;
-        Ok(len)
+        let Wire { stream, client, .. } = &mut self.wire;
+        self.scanner.len(&mut stream.input, client.services.config.message_bytes_max)
     }
 }
 

@@ -219,6 +219,12 @@ impl GroupShard {
         if self.groups.get(group_id).is_none() && *generation_id >= 0 {
             return Err(GroupError::GroupIdNotFound);
         }
+        // The broker could not load more offsets than its memory holds. Clients retry after this error.
+        if self.groups.get(group_id).is_none_or(|entry| entry.offsets.is_empty())
+            && tidemark_system::memory::is_exhausted()
+        {
+            return Err(GroupError::CoordinatorNotAvailable);
+        }
         self.groups.get_or_make(group_id, at.now);
         let instance_id = group_instance_id.as_deref();
         let checked = self.step(group_id, at, |group, step| match transaction {

@@ -7,6 +7,7 @@ use tidemark_client::{
     Record,
     wire::{broker::kind, edge::DOWN_PREFIX},
 };
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, sleep, timeout, timeout_at},
@@ -45,8 +46,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The memory of a courier without its command.
 const COURIER_BYTES: usize = 2048;
-/// The memory for one tenant's commands with a lifetime.
-const TENANT_BYTES_MAX: usize = 64 << 20;
 const REJECTED: &str = "the device has refused the command, or it exceeds the device's Maximum Packet Size";
 const UNCERTAIN: &str = "the delivery was not confirmed, so the device may or may not have the command";
 
@@ -102,7 +101,8 @@ impl Router {
         let bytes = COURIER_BYTES
             + parts.map(|(name, value)| name + value.as_ref().map_or(0, |value| value.len())).sum::<usize>();
         if command.lifetime_ms.is_some() {
-            let has_room = pending.bytes.get(&tenant.scope).is_none_or(|used| used + bytes <= TENANT_BYTES_MAX);
+            let has_room =
+                pending.bytes.get(&tenant.scope).is_none_or(|used| used + bytes <= memory::share(Pool::Records));
             validity =
                 validity.and(Cause::Limited.unless(has_room, "the tenant's waiting commands have reached 64 MiB"));
         }

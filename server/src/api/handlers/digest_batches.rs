@@ -3,7 +3,7 @@
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    batch_digest::BatchDigester,
+    batch_digest::{BatchDigester, THINNED_END},
     mirror::{DigestBatchesRequest, DigestBatchesResponse},
     shape::Shape,
 };
@@ -45,7 +45,11 @@ async fn digest(partition: &Partition, request: &DigestBatchesRequest) -> Result
     if request.next_offset > partition.high_watermark() {
         return Err(ResponseError::OffsetOutOfRange);
     }
-    let mut digester = BatchDigester::new(request.first_offset..request.next_offset).shifted(request.shift);
+    let mut offsets = request.first_offset..request.next_offset;
+    if offsets == THINNED_END {
+        offsets = partition.thinned_end().map_or(offsets, |end| end..end);
+    }
+    let mut digester = BatchDigester::new(offsets).shifted(request.shift);
     while let Some(offset) = digester.next_read() {
         match partition.read_batches(offset, READ_BYTES, -1).await {
             Ok(batches) => digester.update(&batches),

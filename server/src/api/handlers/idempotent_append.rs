@@ -32,9 +32,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: IdempotentAppend
         Ok(partition) => partition,
         Err(rejection) => return HandlerAction::ready(&rejected(rejection), version),
     };
-    if BatchHeader::parse(&request.records).is_ok_and(|header| header.records_count > RECORDS_MAX as i32) {
+    let count = BatchHeader::parse(&request.records).map_or(0, |header| header.records_count.max(0) as usize);
+    if count > RECORDS_MAX {
         return HandlerAction::ready(&rejected(ResponseError::RecordListTooLarge.into()), version);
     }
+    context.broker.partitions.note_stamps(count);
     let gaps = if request.allow_gaps == 0 { Gaps::Reject } else { Gaps::Allow };
     let mut appended = Box::pin(async move {
         timeout(COMMIT_TIMEOUT, partition.wait_for_capacity_for(request.records.len()))

@@ -23,7 +23,7 @@ use crate::{
     metadata::{Broker, Endpoint, Format, Image},
     metrics::Registry,
     node::{LocalConnector, StartError},
-    os::{memory, network::Listener, random::Random},
+    os::{network::Listener, random::Random},
     partition::{METADATA_LOG, Partitions},
     raft::{NodeId, RaftGroupTiming, RaftGroups, ReplicaKind, SessionConfig, Storage},
     tasks::{self, TaskKind},
@@ -73,8 +73,10 @@ impl Cluster {
         let incarnation = properties.directory_uuid()?;
         let identity = Identity { cluster_id, broker_id, incarnation };
         let random = &dependencies.random.clone();
-        let limits =
-            TransportConfig { tls: config.tls.clone(), ..TransportConfig::on_machine_of(memory::total_bytes()) };
+        let limits = TransportConfig {
+            tls: config.tls.clone(),
+            ..TransportConfig::on_machine_of(tidemark_system::memory::Limit::of_process().0)
+        };
         let transport = Transport::new(identity, limits, dependencies, registry);
         transport.require_version(Format::PeerProtocol.newest_at(properties.level));
         let peer_service = PeerService::new(storage.clone(), config.clone());

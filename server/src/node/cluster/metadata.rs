@@ -36,7 +36,8 @@ impl Metadata {
         self.partitions.metadata_log()
     }
 
-    async fn follow_records(&self) {
+    /// Never returns. A single broker needs this too, for a change that is committed after its proposer has given up.
+    pub async fn follow_records(&self) {
         loop {
             let seen = self.log().high_watermark();
             // A log that was truncated to a snapshot starts with that snapshot.

@@ -25,4 +25,5 @@ mod standalone;
 pub(super) use cluster::{Cluster, until_stopped};
 pub(super) use discovery::{check_certified_id, check_wanted_id};
 pub(super) use follower::Follower;
+pub(super) use metadata::Metadata;
 pub(super) use standalone::{become_standalone, end_groups, lead_metadata};
