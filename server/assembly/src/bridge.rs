@@ -6,6 +6,7 @@ use tidemark_bridge_http::{BridgeConfig, ReportAccess, SchemaRegistry};
 use tidemark_client::HttpEndpoint;
 use tidemark_record::dedup::STAMP_HEADER;
 use tidemark_server::config::{ConfigError, Settings, http_connections_max};
+use tidemark_system::memory::Pool;
 
 /// The memory budget holds at least this many bodies of the maximum size: one compressed and one decompressed.
 const BODIES_TOGETHER: usize = 2;
@@ -19,10 +20,12 @@ pub(super) fn config(settings: &Settings<'_>, request_bytes_max: usize) -> Resul
         return Err(invalid(settings, BODY_BYTES, &format!("the value must be a number from 1 to {limit}")));
     }
     let time = |key| settings.value(key).map(Duration::from_millis);
+    let bodies_bytes = settings.memory()?.share(Pool::HttpBodies);
     Ok(BridgeConfig {
         connections_max: http_connections_max(settings)?,
         body_bytes_max,
-        large_bodies_total_bytes_max: default.large_bodies_total_bytes_max.max(body_bytes_max * BODIES_TOGETHER),
+        large_bodies_total_bytes_max: bodies_bytes.max(body_bytes_max * BODIES_TOGETHER),
+        large_responses_total_bytes_max: bodies_bytes,
         body_timeout: time("tidemark.http.body.timeout.ms")?,
         idle_timeout: time("tidemark.http.idle.timeout.ms")?,
         allowed_origins: list(settings, "tidemark.http.allowed.origins")?,

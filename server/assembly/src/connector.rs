@@ -28,7 +28,8 @@ impl LocalClients {
             async move { brokers.connect(&address, principal, client).await }
         })
         .with_direct_writes(direct_writes)
-        .through_own_broker();
+        .through_own_broker()
+        .taking_turns();
         let retry = RetryConfig { pause_max: RETRY_PAUSE_MAX, ..RetryConfig::default() };
         ClientConfig { client_id: client_id.to_owned(), connector, retry, ..ClientConfig::new([LOCAL_BOOTSTRAP]) }
             .with_environment(self.environment.clone())

@@ -20,16 +20,21 @@ use tidemark_link::{ErrorKind, Link, Operator};
 use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
-    metadata::{CLUSTER_NAME, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror},
+    metadata::{CLUSTER_NAME, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror, TopicSettings},
     metrics::Registry,
     node::{LocalAccess, LocalLink, LocalState, Node},
     os::{clock::Clock, thread},
     tasks::{self, TaskKind},
 };
-use tidemark_server_gateway::{Actor, AutoCreation, ByteStream, LocalBroker, Metric, Permission, Reached, TopicView};
+use tidemark_server_gateway::{
+    Actor, AutoCreation, ByteStream, Keeping, LocalBroker, Metric, PartitionId, Permission, Reached, TopicView,
+};
 use tokio::{sync::watch, task::JoinHandle};
 
 use super::{connector::LocalClients, gateway_losses::GatewayLosses, http::client_config};
+
+const LASTING_MS: i64 = 3_600_000;
+const BAD_SYNC: Duration = Duration::from_secs(1);
 
 pub(super) struct ThisBroker {
     id: i32,
@@ -168,6 +173,40 @@ impl LocalBroker for ThisBroker {
         self.access.retention_ms(topic)
     }
 
+    fn keeping(&self, topic: &str) -> Keeping {
+        let is_lasting = |own: &TopicSettings| {
+            !own.compacts && !(own.deletes && (own.retention_bytes >= 0 || (0..LASTING_MS).contains(&own.retention_ms)))
+        };
+        match self.access.topic_settings(topic) {
+            Some(own) if own.volatile => Keeping::Volatile,
+            Some(own) if is_lasting(&own) => Keeping::Lasting,
+            _ => Keeping::Brief,
+        }
+    }
+
+    fn batch_bytes_max(&self, topic: &str) -> Option<usize> {
+        Some(self.access.topic_settings(topic)?.max_message_bytes)
+    }
+
+    fn has_bad_disk(&self) -> bool {
+        !self.state.partitions().free_space().query(0) || self.state.has_slow_disk(BAD_SYNC)
+    }
+
+    fn has_hanging_write(&self) -> bool {
+        self.state.partitions().has_hanging_write(BAD_SYNC)
+    }
+
+    fn has_no_space(&self) -> bool {
+        const EMPTY_PARTITION_BYTES: u64 = 256 << 10;
+        self.state.partitions().free_space().free_bytes() < EMPTY_PARTITION_BYTES
+    }
+
+    fn lacks_space_for(&self, (topic_id, index): PartitionId, bytes: usize) -> bool {
+        let partitions = self.state.partitions();
+        partitions.free_space().was_low()
+            && partitions.get(topic_id, index).is_some_and(|own| own.lacks_space_for(bytes))
+    }
+
     fn is_read_only(&self, topic: &str) -> bool {
         self.metadata.image().topic(topic).is_some_and(|topic| topic.is_read_only())
     }
@@ -216,6 +255,10 @@ impl LocalBroker for ThisBroker {
 
     fn report_loss(&self, loss: Loss) {
         self.losses.add(loss);
+    }
+
+    fn report_more_lost(&self, loss: Loss) {
+        self.losses.add_more(loss);
     }
 
     fn await_recorded_losses(&self) -> BoxFuture<'_, ()> {

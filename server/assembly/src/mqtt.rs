@@ -55,7 +55,7 @@ pub(super) fn raise_limits(settings: &mut Settings) -> Result<(), Failure> {
         ("message.max.bytes", payload + u64::from(3 * HEADER_BYTES)),
         ("tidemark.mqtt.retained.bytes.max", payload * 16),
     ] {
-        let own: u64 = settings.interpret(|all| all.value(key))?;
+        let own = settings.interpret(|all| all.bytes(key))? as u64;
         match settings.get(key) {
             None if own < needed => settings.set(key, &needed.to_string()),
             Some(_) if own < payload => tracing::info!("{key} keeps the messages of MQTT below {own} bytes"),
@@ -93,8 +93,8 @@ fn read(settings: &config::Settings<'_>) -> Result<MqttConfig, ConfigError> {
         packet_bytes_max: settings.value("tidemark.mqtt.packet.bytes.max")?,
         aliases_max: short("tidemark.mqtt.topic.aliases.max")?,
         session_expiry_s: settings.value("tidemark.mqtt.session.expiry.seconds")?,
-        sessions_bytes_max: settings.value("tidemark.mqtt.sessions.bytes.max")?,
-        retained_bytes_max: settings.value("tidemark.mqtt.retained.bytes.max")?,
+        sessions_bytes_max: settings.bytes("tidemark.mqtt.sessions.bytes.max")?,
+        retained_bytes_max: settings.bytes("tidemark.mqtt.retained.bytes.max")?,
     })
 }
 
@@ -131,6 +131,7 @@ impl EmbeddedMqtt {
                 host_name: rustix::system::uname().nodename().to_string_lossy().into_owned(),
                 connector: machine.network.connector(),
                 bridges,
+                qos0_delay: Duration::from_millis(settings.value("tidemark.mqtt.qos0.delay.ms")?),
                 history: SharedHistory::default(),
             };
             let login_required = bridge::login_required(settings, "tidemark.mqtt.login.required")?;
@@ -180,11 +181,30 @@ impl EmbeddedMqtt {
             add(gateway.listen(port, listener, self.login_required)?, of_file);
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
+        if cluster.broker.is_alone() {
+            // Its live messages must pass a disk that hangs.
+            tidemark_server::os::blocking::expect_stalls();
+        }
         let requests = stream::poll_fn(move |context| requests.poll_recv(context)).map(|own| {
             (Actor { principal: own.principal.as_str().into(), address: own.address }, own.request, own.respond)
         });
         let (rules, following) = follow_rules(gateway.node, gateway.config.storage.node_id, self.config.rules.clone());
-        let config = MqttConfig { rules: rules.borrow().clone(), ..self.config };
+        // The broker has fitted the sizes that nobody has set to its disk.
+        let fitted = |key, own| {
+            gateway
+                .node
+                .local_state()
+                .partitions()
+                .value_in_force(key)
+                .and_then(|bytes| bytes.parse().ok())
+                .unwrap_or(own)
+        };
+        let config = MqttConfig {
+            rules: rules.borrow().clone(),
+            sessions_bytes_max: fitted("tidemark.mqtt.sessions.bytes.max", self.config.sessions_bytes_max),
+            retained_bytes_max: fitted("tidemark.mqtt.retained.bytes.max", self.config.retained_bytes_max),
+            ..self.config
+        };
         let serving = tidemark_mqtt::serve_with(
             cluster,
             devices,

@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, future::join_all};
+use futures_util::{
+    FutureExt,
+    future::{OptionFuture, join_all},
+};
 use tidemark_client::KafkaError;
 use tidemark_jobs::Next;
 use tidemark_server_gateway::Actor;
@@ -17,6 +20,7 @@ use crate::{
     clients::Clients,
     delivery::{Hub, SharedSubscriptions, Subscription},
     identity::{Identity, OF_FILE, scope_of},
+    live::Live,
     publisher::Publisher,
     refusal::{Reason, Result},
     retained::Retained,
@@ -41,6 +45,7 @@ const WILL_WAIT: Duration = Duration::from_secs(10);
 pub(crate) struct Broker {
     pub services: Arc<Services>,
     pub hub: Arc<Hub>,
+    live: Option<Arc<Live>>,
     pub shared: SharedSubscriptions,
     pub retained: Arc<Retained>,
     pub sessions: Arc<SessionStore>,
@@ -55,9 +60,10 @@ pub(crate) struct Broker {
 impl Broker {
     pub fn start(services: Arc<Services>) -> Arc<Self> {
         let (retained, sessions) = (Retained::start(services.clone()), SessionStore::start(services.clone()));
-        let clients = Arc::<Clients>::default();
+        let (clients, hub) = (Arc::<Clients>::default(), Hub::start(services.clone()));
         let broker = Arc::new(Self {
-            hub: Hub::start(services.clone()),
+            live: Live::start(&services, &hub, &retained),
+            hub,
             shared: SharedSubscriptions::new(services.clone()),
             sys: Sys::new(services.clone(), clients.clone(), sessions.clone(), retained.clone()),
             clients,
@@ -73,7 +79,19 @@ impl Broker {
     }
 
     pub fn publisher<'a>(&'a self, identity: &'a Identity) -> Publisher<'a> {
-        Publisher { identity, retained: &self.retained, sender: &identity.sender }
+        Publisher { identity, retained: &self.retained, live: self.live.as_ref(), sender: &identity.sender }
+    }
+
+    /// Waits until the log has the messages that have gone ahead of it, unless the disk is bad.
+    pub async fn settle_live(&self) {
+        OptionFuture::from(self.live.as_deref().map(Live::settle)).await;
+    }
+
+    /// Stores what is only in memory, unless the disk is bad.
+    pub async fn store_all(&self) {
+        self.settle_live().await;
+        self.live.iter().for_each(|live| live.report_unstored());
+        tokio::join!(self.retained.table.save_finally(), self.sessions.table.save_finally());
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
@@ -87,8 +105,19 @@ impl Broker {
         // The listener's ACL file has allowed the will as long as the connection lasted.
         identity.policy = principal.starts_with(OF_FILE).then(Arc::default);
         let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
-        match async { self.publisher(&identity).queue(will.message.content, fenced).await?.await }.await {
-            Ok(()) => (self.services.metrics.published)(1),
+        let (publisher, mut content) = (self.publisher(&identity), will.message.content);
+        let published = async {
+            if publisher.live.is_some_and(|live| content.qos == 0 || live.is_hindered()) {
+                let Some(unsuited) = publisher.send_ahead(content, true).await? else {
+                    self.settle_live().await;
+                    return Ok(());
+                };
+                content = unsuited;
+            }
+            publisher.queue(content, fenced).await?.await.map(|()| (self.services.metrics.published)(1))
+        };
+        match published.await {
+            Ok(()) => {}
             Err(refusal) if matches!(refusal.reason, Reason::Unavailable | Reason::TakenOver) => {
                 return Err(refusal);
             }

@@ -50,6 +50,9 @@ pub struct MqttOptions {
     pub host_name: String,
     /// Opens the connections of bridges.
     pub connector: Connector,
+    /// The time between two writes of a steady flow at QoS 0.
+    #[doc(hidden)]
+    pub qos0_delay: Duration,
     /// Lets the program ask which messages sessions wait for.
     #[doc(hidden)]
     pub history: crate::SharedHistory,

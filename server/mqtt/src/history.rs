@@ -12,11 +12,12 @@ use tidemark_record::Record;
 
 use crate::{
     broker::Broker,
-    delivery::{Index, Source, Subscription},
+    delivery::{Index, Snapshot, Source, Subscription},
     former_rules::PartitionId,
     identity::{BRIDGE, tenant_of},
     message, name, rules,
     session::Session,
+    table::Urgency,
 };
 
 /// The view that the rest of the program has of MQTT's history. Clones share it.
@@ -78,15 +79,17 @@ impl SharedHistory {
         for table in [&broker.sessions.table, &broker.retained.table] {
             table.refresh().await.map_err(|error| format!("the state of MQTT cannot be read: {error}"))?;
         }
+        // The log then needs to keep fewer retained messages.
+        drop(broker.retained.table.save(Urgency::Patient).await);
         let mut awaited = Awaited {
             wishes: Index::default(),
             in_flight: BTreeSet::new(),
-            unretained: broker.retained.first_unstored_offset(partition),
+            unretained: broker.retained.first_unstored_offset(partition).unwrap_or(i64::MAX),
             is_only_for_mqtt: topic == DEFAULT_TOPIC,
         };
         let mut connected = BTreeSet::new();
         for presence in broker.clients.all() {
-            let ((subscriptions, positions), identity) =
+            let (Snapshot { subscriptions, positions, .. }, identity) =
                 (broker.hub.snapshot(&presence.subscriber), &presence.subscriber.identity);
             if let Some((_, position)) = positions.iter().find(|(own, _)| *own == partition) {
                 awaited.add(&subscriptions, position.offset, identity.limits().queues_qos0);
@@ -138,15 +141,16 @@ impl Awaited {
         wished.chain(self.in_flight.first().copied()).fold(self.unretained, i64::min)
     }
 
-    /// Returns the MQTT topic of a record, and whether a session waits for it. Returns `None` if it is no message.
+    /// Returns the MQTT topic of a record, and whether a session waits for it. Returns `None` if it must stay, because
+    /// it is no message, or may be the only stored copy of a retained one.
     pub fn judge<'a>(&self, record: &Record<'a>, offset: i64) -> Option<(&'a [u8], bool)> {
         let seen = message::glance_at(record);
-        let name = seen.name.filter(|_| seen.is_of_client || self.is_only_for_mqtt)?;
+        let is_only_copy = seen.is_retained && offset >= self.unretained;
+        let name = seen.name.filter(|_| (seen.is_of_client || self.is_only_for_mqtt) && !is_only_copy)?;
         let is_wished = |name: &str| {
             let mut wishes = self.wishes.matching(name).into_iter().flatten();
             wishes.any(|wish| wish.offset <= offset && (wish.wants_qos0 || !seen.is_qos0))
         };
-        let is_needed = self.in_flight.contains(&offset) || (seen.is_retained && offset >= self.unretained);
-        Some((name, is_needed || str::from_utf8(name).is_ok_and(is_wished)))
+        Some((name, self.in_flight.contains(&offset) || str::from_utf8(name).is_ok_and(is_wished)))
     }
 }

@@ -13,7 +13,8 @@
 //! | `sys`, `clients`, `totals` | the figures below `$SYS`, and what they count |
 //! | `session` | stored sessions and their owners |
 //! | `delivery` | reads the log for subscribers |
-//! | `publisher`, `retained` | write messages |
+//! | `publisher`, `live`, `retained` | write messages |
+//! | `table`, `full` | store the sessions and the retained messages, and report when they have no room |
 //! | `refused` | reports the clients that a refused message holds up |
 //! | `identity`, `rules`, `former_rules`, `permission` | decide which topic has a message, and who may use it |
 //! | `mosquitto`, `policy` | read Mosquitto's files |
@@ -28,10 +29,12 @@ mod connection;
 mod delivery;
 mod file_logins;
 mod former_rules;
+mod full;
 pub mod fuzz;
 mod history;
 mod hono;
 mod identity;
+mod live;
 mod login;
 mod message;
 mod mosquitto;
@@ -51,6 +54,7 @@ mod signal;
 mod sites;
 mod socket;
 mod sys;
+mod table;
 #[cfg(test)]
 mod tests;
 mod timer;

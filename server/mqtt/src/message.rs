@@ -18,6 +18,7 @@ const USER: &str = "mqtt-user";
 const QOS: &str = "mqtt-qos";
 const RETAIN: &str = "mqtt-retain";
 const EXPIRY: &str = "mqtt-message-expiry";
+const SERIAL: &str = "mqtt-serial";
 /// The properties that have a header of their own.
 const PROPERTIES: [(u8, &str); 4] = [
     (property::PAYLOAD_FORMAT, "mqtt-payload-format"),
@@ -35,6 +36,31 @@ pub(crate) const DOWN_TOPIC: &str = "mqtt-from-core";
 /// Returns the name of that topic in the core.
 pub(crate) fn down_topic(site: &str) -> String {
     format!("{}{site}.{DOWN_TOPIC}", tidemark_client::wire::edge::DOWN_PREFIX)
+}
+
+/// Tells one process of the broker from the others.
+pub(crate) type RunId = u32;
+
+/// The number of a message that has gone ahead of the log, among those of one process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) struct Serial(pub u64);
+
+impl Serial {
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+
+    pub fn header(self, run: RunId) -> Header {
+        Header::new(SERIAL, format!("{run:x}.{:x}", self.0))
+    }
+
+    /// Returns the number that this process has given a record.
+    pub fn of(record: &Record, run: RunId) -> Option<Self> {
+        let header = record.headers.iter().rfind(|header| header.name == SERIAL)?;
+        let (own, number) = str::from_utf8(header.value.as_ref()?).ok()?.split_once('.')?;
+        let number = u64::from_str_radix(number, 16).ok().filter(|number| *number < u64::MAX)?;
+        (RunId::from_str_radix(own, 16) == Ok(run)).then_some(Self(number))
+    }
 }
 
 /// The client that has published a message. `user` is empty if it has not logged in.

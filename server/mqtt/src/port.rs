@@ -99,6 +99,7 @@ async fn disconnect_all(broker: &Broker, within: Duration) {
     while broker.sessions.signal_all("", STOPPING) && began.elapsed() < within {
         sleep(Duration::from_millis(20)).await;
     }
+    drop(tokio::time::timeout(STOP_WITHIN, broker.store_all()).await);
 }
 
 /// Treats each change of the rules as a restart, so that no connection sees two lists of them.
@@ -155,7 +156,8 @@ impl Client {
             return Ok(async {}.boxed());
         };
         socket.drop_late_login(&mut connect).await?;
-        Reason::Busy.unless(self.visit.has_place, "the broker has reached tidemark.mqtt.connections.max")?;
+        Reason::Busy
+            .unless(self.visit.has_place, "the broker has reached tidemark.mqtt.connections.max, or lacks memory")?;
         Reason::Unavailable.unless(
             broker.services.cluster.broker.is_upgraded(),
             "MQTT needs a higher feature level; run `tidemark cluster upgrade`",

@@ -1,4 +1,4 @@
-//! Writes the messages of clients to the log.
+//! Writes the messages of clients to the log, or sends them ahead of it.
 
 use std::{
     pin::Pin,
@@ -9,15 +9,17 @@ use std::{
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{Traffic, partition_by_key};
 use tidemark_record::dedup::Verdict;
-use tidemark_server_gateway::{Admitted, PendingWrite, digest};
+use tidemark_server_gateway::{Admitted, PendingWrite, Permit, digest};
 
 use crate::{
+    former_rules::PartitionId,
     identity::Identity,
+    live::{Early, Live, Ticket},
     message::{Message, Sender, down_topic},
     name,
     packet::{Publish, property},
     refusal::{Reason, Refusal, Result},
-    retained::{Admission, Retained},
+    retained::{self, Admission, Retained},
     rules::Target,
     session::FencedWrites,
 };
@@ -25,13 +27,14 @@ use crate::{
 pub(crate) struct Publisher<'a> {
     pub identity: &'a Identity,
     pub retained: &'a Arc<Retained>,
+    pub live: Option<&'a Arc<Live>>,
     /// It is another than the identity's if the message has crossed a link.
     pub sender: &'a Sender,
 }
 
 /// A queued message. It resolves when its record is committed, and a retained one when the table has it, too.
 pub(crate) enum Write {
-    Plain(PendingWrite),
+    Plain(PendingWrite, Option<Ticket>),
     Other(BoxFuture<'static, Result>),
 }
 
@@ -40,16 +43,32 @@ impl Future for Write {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result> {
         match &mut *self {
-            Self::Plain(write) => write.poll_unpin(context).map(|written| Ok(written.map(drop)?)),
+            Self::Plain(write, ticket) => write.poll_unpin(context).map(|written| {
+                let (ticket, offset) = (ticket.take(), written?.offset);
+                ticket.into_iter().for_each(|ticket| ticket.committed(offset));
+                Ok(())
+            }),
             Self::Other(write) => write.poll_unpin(context),
         }
     }
 }
 
-async fn complete(admission: Option<Admission>, offset: Option<i64>) -> Result {
-    let Some(admission) = admission else { return Ok(()) };
-    // The record is committed, so the client must not hear of a refusal.
-    admission.complete(offset).await.map_err(|refusal| Reason::Unavailable.with(refusal.text.into_owned()))
+/// What a message needs after its commit.
+#[derive(Default)]
+struct Rest {
+    admission: Option<Admission>,
+    ticket: Option<Ticket>,
+}
+
+impl Rest {
+    async fn complete(self, offset: Option<i64>) -> Result {
+        if let Some(admission) = self.admission {
+            // The record is committed, so the client must not hear of a refusal.
+            admission.complete(offset).await.map_err(|refusal| Reason::Unavailable.with(refusal.text.into_owned()))?;
+        }
+        self.ticket.into_iter().for_each(|ticket| ticket.committed(offset));
+        Ok(())
+    }
 }
 
 impl Publisher<'_> {
@@ -90,31 +109,78 @@ impl Publisher<'_> {
         self.identity.target(&content.name)
     }
 
-    /// Checks a message, creates its topic if that is missing, and returns its record.
-    async fn prepare(&self, content: Publish) -> Result<(Admitted, Option<Admission>)> {
-        let mut admission = content.retain.then(|| self.retained.admit());
-        let (bytes, cluster) = (self.size(&content), &self.identity.services.cluster);
-        let checked = self.check(&content).inspect_err(|_| self.identity.charge(Traffic::Produce, bytes));
-        let checked = checked.map_err(Refusal::into_final)?;
-        if let Some(topic) = self.site_of(&content.name).map(|(site, _)| down_topic(site)) {
-            self.authorize(&checked)?;
-            return Ok((self.prepare_for_site(topic, content).boxed().await?, None));
-        }
-        let (Target { topic, key, .. }, is_granted) = checked;
+    /// Like [`Self::check`]. A refused message counts against the quota, too.
+    fn check_charged(&self, content: &Publish) -> Result<(Target, bool)> {
+        let checked = self.check(content).inspect_err(|_| self.identity.charge(Traffic::Produce, self.size(content)));
+        checked.map_err(Refusal::into_final)
+    }
+
+    /// Charges a message, and creates its topic if that is missing. Also returns its partition.
+    async fn permit(&self, (target, is_granted): &(Target, bool), content: &Publish) -> Result<(Permit, PartitionId)> {
+        let (topic, bytes) = (target.topic.clone(), self.size(content));
         let permit = match is_granted.then(|| self.identity.policy.is_some() || self.identity.rules().names(&topic)) {
             Some(creates) => self.identity.permit_granted(topic, bytes, creates).await?,
             None => self.identity.permit(topic, bytes).await?,
         };
-        let (topic, view) = (permit.topic(), permit.view);
-        let partition = partition_by_key(key.as_ref().unwrap_or(&content.name).as_bytes(), view.partitions);
-        let (message, mut marker) =
-            (Message { content, sender: self.sender.clone(), published_ms: cluster.now_ms() }, None);
-        if let Some(admission) = &mut admission {
-            marker = Some(admission.prepare(self.identity, &message, topic, (view.id, partition)).boxed().await?);
+        let index = partition_by_key(target.key.as_ref().unwrap_or(&content.name).as_bytes(), permit.view.partitions);
+        let partition = (permit.view.id, index);
+        Ok((permit, partition))
+    }
+
+    fn message(&self, content: Publish) -> Message {
+        Message { content, sender: self.sender.clone(), published_ms: self.identity.services.cluster.now_ms() }
+    }
+
+    /// Checks a message, and returns its record.
+    async fn prepare(&self, content: Publish) -> Result<(Admitted, Rest)> {
+        let mut admission = content.retain.then(|| self.retained.admit());
+        let checked = self.check_charged(&content)?;
+        if let Some(topic) = self.site_of(&content.name).map(|(site, _)| down_topic(site)) {
+            self.authorize(&checked)?;
+            return Ok((self.prepare_for_site(topic, content).boxed().await?, Rest::default()));
         }
-        let mut record = message.into_record(key).partition(partition);
+        let (permit, partition) = self.permit(&checked, &content).await?;
+        if let Some(live) = self.live {
+            live.check_space(partition, self.size(&content))?;
+        }
+        let (message, mut marker, mut ticket) = (self.message(content), None, None);
+        if let Some(admission) = &mut admission {
+            marker = Some(admission.prepare(self.identity, &message, permit.topic(), partition).boxed().await?);
+        }
+        if let Some(live) = self.live {
+            let (name, scope) = (&message.content.name, self.identity.scope());
+            ticket = Some(live.ticket(name, partition, admission.is_some().then(|| retained::key(scope, name))).await);
+        }
+        let mut record = message.into_record(checked.0.key).partition(partition.1);
         record.headers.extend(marker);
-        Ok((permit.admit(record), admission))
+        Ok((permit.admit(record), Rest { admission, ticket }))
+    }
+
+    /// Gives a message to the subscribers before the log has it. Returns one that must go through the log instead.
+    pub async fn send_ahead(&self, content: Publish, is_urgent: bool) -> Result<Option<Publish>> {
+        let (services, checked) = (&self.identity.services, self.check_charged(&content)?);
+        let (broker, topic, message) = (&services.cluster.broker, &checked.0.topic, self.message(content));
+        let fits = || !message.content.retain || self.retained.growth_if_fitting(self.identity, &message).is_some();
+        let is_suited = self.site_of(&message.content.name).is_none() && !broker.is_read_only(topic) && fits();
+        let Some(live) = self.live.filter(|live| is_suited && live.fits(topic, self.size(&message.content))) else {
+            return Ok(Some(message.content));
+        };
+        let permit = self.permit(&checked, &message.content);
+        let permit = match broker.topic(topic) {
+            Some(_) => Some(permit.await?),
+            None => {
+                self.authorize(&checked)?;
+                let is_for_disk = |refusal: &Refusal| refusal.reason == Reason::Unavailable && broker.has_bad_disk();
+                let permit = services.unless_disk_is_bad(Box::pin(permit)).await;
+                permit.filter(|permit| !permit.as_ref().is_err_and(is_for_disk)).transpose()?
+            }
+        };
+        let record = permit.map(|(permit, partition)| {
+            (partition, permit.admit(message.clone().into_record(checked.0.key.clone()).partition(partition.1)))
+        });
+        live.send(Early { message, target: checked.0, scope: self.identity.scope().to_owned(), record, is_urgent })
+            .await;
+        Ok(None)
     }
 
     /// The subscribers of the core get such a message when it returns from the edge, so both see the same order.
@@ -122,22 +188,22 @@ impl Publisher<'_> {
         let cluster = &self.identity.services.cluster;
         cluster.create(&topic, Some(1), &[]).await?;
         let permit = self.identity.permit_granted(topic, self.size(&content), true).await?;
-        let mut message = Message { content, sender: self.sender.clone(), published_ms: cluster.now_ms() };
+        let mut message = self.message(content);
         message.move_down();
         Ok(permit.admit(message.into_record(None)))
     }
 
     /// Queues a message. It keeps its order only among those that have the same `fenced`.
     pub async fn queue(&self, content: Publish, fenced: Option<Arc<FencedWrites>>) -> Result<Write> {
-        let (record, admission) = self.prepare(content).await?;
+        let (record, rest) = self.prepare(content).await?;
         if let Some(fenced) = fenced {
             let written = fenced.queue(record);
-            return Ok(Write::Other(async { complete(admission, Some(written.await?)).await }.boxed()));
+            return Ok(Write::Other(async { rest.complete(Some(written.await?)).await }.boxed()));
         }
         let written = self.identity.services.cluster.append(record).await?;
-        Ok(match admission {
-            None => Write::Plain(written),
-            admission => Write::Other(async { complete(admission, written.await?.offset).await }.boxed()),
+        Ok(match rest {
+            Rest { admission: None, ticket } => Write::Plain(written, ticket),
+            rest => Write::Other(async { rest.complete(written.await?.offset).await }.boxed()),
         })
     }
 
@@ -150,9 +216,9 @@ impl Publisher<'_> {
             &[0],
             &content.payload,
         ]);
-        let ((record, admission), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
+        let ((record, rest), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
         match cluster.append_once(record, id).await? {
-            Verdict::Written(at) => complete(admission, Some(at.offset)).await,
+            Verdict::Written(at) => rest.complete(Some(at.offset)).await,
             // The window of the first attempt has not been closed without it.
             Verdict::Duplicate(_) => Ok(()),
             _ => Err(Reason::Unavailable.because("an earlier attempt to write this message has not finished")),

@@ -8,7 +8,8 @@ use std::{
 
 use tidemark_client::wire::{broker::kind, health::Loss};
 use tidemark_jobs::{Audience, Job};
-use tidemark_server_gateway::{LocalCluster, MemoryBudget, Metric, Protocol};
+use tidemark_server_gateway::{Arrivals, LocalCluster, MemoryBudget, Metric, Protocol, SharedValues};
+use tidemark_system::memory::{self, Pool};
 
 use crate::{
     config::{MqttConfig, MqttOptions},
@@ -19,11 +20,11 @@ use crate::{
     totals::Totals,
 };
 
-/// The memory for incomplete packets that are larger than [`SMALL_PACKET_BYTES`].
-const LARGE_PACKETS_BYTES: usize = 128 << 20;
+/// An incomplete packet above this size needs a reservation.
 const SMALL_PACKET_BYTES: usize = 32 << 10;
 /// A write fails after this time, which is enough for an election.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
+const BAD_DISK_WAIT: Duration = Duration::from_millis(200);
 
 pub(crate) struct Services {
     pub cluster: Arc<LocalCluster>,
@@ -38,7 +39,10 @@ pub(crate) struct Services {
     pub opening: tokio::sync::RwLock<()>,
     pub former_rules: FormerRules,
     pub refused_clients: Arc<RefusedClients>,
-    pub large_packets: MemoryBudget,
+    pub large_packets: Arc<Arrivals>,
+    /// The memory of the messages that wait for subscribers, without their large payloads.
+    pub outboxes: MemoryBudget,
+    pub payloads: SharedValues,
 }
 
 pub(crate) struct Metrics {
@@ -68,12 +72,13 @@ impl Services {
             delivered: metric("tidemark_mqtt_delivered_total", "messages that were sent to subscribers"),
             dropped: metric(
                 "tidemark_mqtt_dropped_total",
-                "messages that had expired or were too large for a subscriber",
+                "messages that had expired, were too large for a subscriber, or exceeded max_queued_messages",
             ),
 
             backlog_reads: metric("tidemark_mqtt_backlog_reads_total", "fetches for single sessions that were behind"),
         };
-        let large_packets = MemoryBudget::new(LARGE_PACKETS_BYTES).exempting(SMALL_PACKET_BYTES);
+        let large_packets = Arrivals::new(memory::share(Pool::Messages), SMALL_PACKET_BYTES);
+        let outboxes = MemoryBudget::new(memory::share(Pool::Messages)).exempting(0);
         let refused_clients = Arc::<RefusedClients>::default();
         cluster.broker.add_health_source(Arc::downgrade(&refused_clients) as _);
         Self {
@@ -90,11 +95,24 @@ impl Services {
             metrics,
             refused_clients,
             large_packets,
+            payloads: SharedValues::new(MemoryBudget::new(memory::share(Pool::Messages))),
+            outboxes,
         }
     }
 
     pub fn job<'a>(&self, name: &'static str, consequence: impl Into<String>) -> Job<'a> {
         self.cluster.job(name, consequence).telling(Audience::Check(kind::MQTT))
+    }
+
+    /// Waits for something that needs the disk. Returns `None` if the disk is bad, and a short wait has not been enough.
+    pub async fn unless_disk_is_bad<T>(&self, mut work: impl Future<Output = T> + Unpin) -> Option<T> {
+        loop {
+            match tokio::time::timeout(BAD_DISK_WAIT, &mut work).await {
+                Ok(result) => return Some(result),
+                Err(_) if self.cluster.broker.has_bad_disk() => return None,
+                Err(_) => {}
+            }
+        }
     }
 
     pub fn rules(&self) -> Arc<Rules> {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use tidemark_server_gateway::{Buffered, ByteStream, Reservation};
+use tidemark_server_gateway::{Buffered, ByteStream};
 use tokio::time::{Instant, timeout};
 
 use crate::{
@@ -24,6 +24,8 @@ const HEAD_BYTES: usize = 66 << 10;
 const CONNECT_BYTES_MAX: usize = 1 << 20;
 /// A new socket shows an end that has already arrived only after the runtime has next asked the kernel.
 const END_NOTICED_WITHIN: Duration = Duration::from_millis(20);
+/// How long a client has to read the rest of a large message when its connection ends.
+const LINGER: Duration = Duration::from_secs(1);
 
 pub(crate) struct Socket {
     pub stream: Buffered,
@@ -36,7 +38,6 @@ pub(crate) struct Socket {
     opened: Instant,
     /// The name of the PUBLISH for which the connection ends.
     pub refused_name: Option<Box<str>>,
-    reservation: Reservation,
     pub packet_bytes_max: u32,
     /// Whether the connection outlasts a message that can never be accepted.
     pub drops_refused: bool,
@@ -48,7 +49,6 @@ pub(crate) struct Socket {
 
 impl Socket {
     pub fn new(stream: Box<dyn ByteStream>, services: Arc<Services>) -> Self {
-        let (reservation, out) = Default::default();
         Self {
             packet_bytes_max: services.config.packet_bytes_max,
             aliases: Vec::new(),
@@ -58,10 +58,9 @@ impl Socket {
             has_ended: false,
             opened: Instant::now(),
             refused_name: None,
-            stream: Buffered::new(stream),
+            stream: Buffered::new(stream).within(services.large_packets.clone()),
             services,
-            reservation,
-            out,
+            out: Encoder::default(),
         }
     }
 
@@ -78,12 +77,12 @@ impl Socket {
             }
         }
         let len = len - self.skipped;
-        let is_complete = len <= self.stream.input.len();
-        let reserved = self
-            .reservation
-            .resize(&self.services.large_packets, if is_complete { 0 } else { self.stream.input.len() });
-        Reason::Busy.unless(reserved.is_ok(), "too many large packets are arriving at once; try again")?;
-        Ok(is_complete.then_some(len))
+        Ok((len <= self.stream.input.len()).then_some(len))
+    }
+
+    /// Fails if the stream only seems to have ended.
+    pub fn check_end(&self) -> Result {
+        self.stream.crowded_out().map_or(Ok(()), |cause| Err(Reason::Busy.with(cause.to_string())))
     }
 
     fn too_large(&self, len: usize) -> Refusal {
@@ -209,9 +208,15 @@ impl Socket {
 
     /// Sends the output, or discards it if the stream is broken.
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if let len @ 1.. = ready!(self.stream.poll_flush(context, &mut self.out.bytes)) {
-            self.services.totals.sent.bytes.add(len);
-            self.services.totals.sent.packets.add(std::mem::take(&mut self.out.count) as usize);
+        let sent = &self.services.totals.sent;
+        while let Some(part) = self.out.earlier.last() {
+            sent.bytes.add(ready!(self.stream.poll_send(context, part, self.out.unsent_bytes())));
+            self.out.earlier.pop();
+        }
+        if self.out.count > 0 {
+            sent.bytes.add(ready!(self.stream.poll_flush(context, &mut self.out.bytes)));
+            let count = std::mem::take(&mut self.out.count);
+            sent.packets.add(if self.stream.is_broken { 0 } else { count as usize });
         }
         Poll::Ready(())
     }
@@ -237,6 +242,9 @@ impl Socket {
     /// Sends the last packets.
     pub async fn close(mut self) {
         let _ = poll_fn(|context| Poll::Ready(self.poll_flush(context))).await;
+        if !self.out.earlier.is_empty() && timeout(LINGER, poll_fn(|context| self.poll_flush(context))).await.is_err() {
+            return;
+        }
         self.stream.close(&mut self.out.bytes).await;
     }
 }

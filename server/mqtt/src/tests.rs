@@ -145,6 +145,7 @@ async fn a_replaced_connection_finishes_its_messages_although_a_commit_is_slow()
     first.send(0xE0, &[]).await;
     let commit = sleep(Duration::from_secs(3)).map(|()| site.broker.state().holds_commits = false);
     tokio::join!(site.connect("device", CLEAN), commit);
+    sleep(Duration::from_secs(5)).await;
     assert_eq!(site.broker.values("mqtt"), ["x"; 500]);
 }
 

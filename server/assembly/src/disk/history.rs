@@ -43,13 +43,13 @@ impl History {
 pub(super) struct Survey {
     /// The largest first.
     pub histories: Vec<History>,
-    /// The bytes of all partitions.
-    pub all_bytes: u64,
+    all_bytes: u64,
 }
 
 impl Survey {
-    pub fn history_bytes(&self) -> u64 {
-        self.histories.iter().map(|one| one.bytes).sum()
+    /// Returns the size of the histories, and that of all partitions.
+    pub fn bytes(&self) -> [u64; 2] {
+        [self.histories.iter().map(|one| one.bytes).sum(), self.all_bytes]
     }
 }
 

@@ -51,20 +51,30 @@ pub(crate) struct DiskKeeper {
 /// Keeps something else that fills the disk from taking all history.
 #[derive(Default)]
 struct Floor {
-    /// The most history that there has been. Half of it stays.
-    peak_bytes: u64,
+    /// The most history that there has been, and the most that all partitions have taken. They may shrink by half of the first.
+    peak_bytes: [u64; 2],
     /// Since when only the reserve has been free.
     full_since: Option<Instant>,
 }
 
 impl Floor {
-    /// Returns how much of the present history may go.
-    fn spare_bytes(&mut self, bytes: u64, is_full: bool) -> u64 {
+    /// Returns how much may go, given the size of the history and that of all partitions.
+    fn spare_bytes(&mut self, bytes: [u64; 2], is_full: bool) -> u64 {
         self.full_since = is_full.then(|| self.full_since.unwrap_or_else(Instant::now));
         let starts_again = self.full_since.take_if(|since| since.elapsed() >= PATIENCE).is_some();
-        self.peak_bytes = if starts_again { bytes } else { self.peak_bytes.max(bytes) };
-        bytes.saturating_sub(self.peak_bytes / 2)
+        self.peak_bytes =
+            if starts_again { bytes } else { [0, 1].map(|index| self.peak_bytes[index].max(bytes[index])) };
+        let [history, all] = self.peak_bytes;
+        (history / 2).saturating_sub(all - bytes[1])
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    /// The records that the core has, and that nobody waits for.
+    Copied,
+    /// Records of which this may be the only copy.
+    Expendable { may_remove_awaited: bool },
 }
 
 /// A partition with those who need its records.
@@ -98,7 +108,7 @@ impl DiskKeeper {
         let space = self.partitions.free_space();
         self.partitions.apply_size_limits().await;
         let (mut began, has_changed) = (Instant::now(), self.partitions.measure_room());
-        floor.spare_bytes(self.survey().history_bytes(), space.free_bytes() <= space.reserve_bytes);
+        floor.spare_bytes(self.survey().bytes(), space.free_bytes() <= space.reserve_bytes);
         if space.lacking_bytes(0) == 0 {
             space.keep_margin(false);
         } else if space.is_short() {
@@ -121,11 +131,14 @@ impl DiskKeeper {
     /// Takes the first step of the order that does anything. Returns false if there is none.
     async fn give_way(&self, floor: &mut Floor) -> Result<bool, String> {
         let (space, survey) = (self.partitions.free_space(), self.survey());
-        let history_bytes = survey.history_bytes();
-        let spare_bytes = floor.spare_bytes(history_bytes, space.free_bytes() <= space.reserve_bytes);
-        let lacking_bytes = space.lacking_bytes(0);
-        space.keep_margin(spare_bytes < lacking_bytes && survey.histories.iter().any(|one| one.partition.gives_way()));
-        let wanted = lacking_bytes.min(spare_bytes);
+        let bytes @ [history_bytes, all_bytes] = survey.bytes();
+        let spare_bytes = floor.spare_bytes(bytes, space.free_bytes() <= space.reserve_bytes);
+        let spare_above = |bytes| spare_bytes.min(history_bytes.saturating_sub(bytes));
+        let (lacking_bytes, margin_bytes) = (space.lacking_bytes(0), space.sizes().margin_bytes());
+        // The partitions that give way need some room to go on, so their last records make room only for their new ones.
+        let is_last = spare_above(margin_bytes) < lacking_bytes;
+        space.keep_margin(is_last && survey.histories.iter().any(|one| one.partition.gives_way()));
+        let wanted = lacking_bytes.min(spare_above(margin_bytes / 2));
         if wanted == 0 {
             return Ok(false);
         }
@@ -136,21 +149,15 @@ impl DiskKeeper {
         for history in &survey.histories {
             candidates.push(self.candidate(history, &readers).await?);
         }
-        let mut freed = 0;
-        for one in &candidates {
-            freed += if freed < wanted { self.delete_copied(one, wanted - freed).await } else { 0 };
-        }
-        if freed > 0 {
-            return Ok(true);
-        }
-        let (may_remove_awaited, mut failure) = (history_bytes > survey.all_bytes / 2, None);
-        for one in &candidates {
-            // The next round chooses again, so that partitions of the same size share the loss.
-            let bytes = wanted.min(one.history.bytes / 4).max(1);
-            match self.delete_expendable(one, bytes, may_remove_awaited).await {
-                Ok(true) => return Ok(true),
-                Ok(false) => {}
-                Err(error) => failure = Some(error),
+        let mut failure = None;
+        for step in [Step::Copied, Step::Expendable { may_remove_awaited: history_bytes > all_bytes / 2 }] {
+            for one in &candidates {
+                // The next round chooses again, so that partitions of the same size share the loss.
+                match self.delete(one, step, wanted.min(one.history.bytes / 4).max(1)).await {
+                    Ok(true) => return Ok(true),
+                    Ok(false) => {}
+                    Err(error) => failure = Some(error),
+                }
             }
         }
         failure.map_or(Ok(false), Err)
@@ -167,55 +174,41 @@ impl DiskKeeper {
         Ok(Candidate { history, readers, sessions })
     }
 
-    /// Deletes records that the core has and that nobody waits for. Returns the bytes.
-    async fn delete_copied(&self, Candidate { history, readers, sessions }: &Candidate<'_>, bytes: u64) -> u64 {
-        let needed = readers.iter().map(|one| one.offset).chain(sessions.iter().map(|own| own.first_offset()));
-        let Some(end) = history.copied_end.map(|end| needed.fold(end, i64::min)) else { return 0 };
-        let Some((offsets, bytes)) = history.partition.delete_early(bytes.min(history.bytes / 2), end).await else {
-            return 0;
+    /// Deletes about so many bytes of a partition. Returns whether anything has changed.
+    async fn delete(&self, one: &Candidate<'_>, step: Step, bytes: u64) -> Result<bool, String> {
+        let Candidate { history, readers, sessions } = one;
+        let (end, may_remove_awaited, reason) = match (step, history.copied_end) {
+            (Step::Copied, Some(end)) => {
+                (readers.iter().map(|one| one.offset).fold(end, i64::min), false, ", which the core has")
+            }
+            (Step::Expendable { may_remove_awaited }, _) if history.expendable != Expendable::Nothing => {
+                (i64::MAX, may_remove_awaited, "")
+            }
+            _ => return Ok(false),
         };
-        self.report(history, offsets.end - offsets.start, &offsets, ", which the core has", Vec::new());
-        bytes
-    }
-
-    /// Deletes records of which this may be the only copy. Returns whether anything has changed.
-    async fn delete_expendable(
-        &self,
-        one: &Candidate<'_>,
-        bytes: u64,
-        may_remove_awaited: bool,
-    ) -> Result<bool, String> {
-        let history = one.history;
-        match (history.expendable, one.sessions.clone()) {
-            (Expendable::Messages, Some(sessions)) => {
-                let namer = tidemark_server::partition::namer(move |record, offset| {
-                    sessions.judge(record, offset).map(|(name, is_awaited)| Named { name, is_awaited })
-                });
-                let (thinned, result) =
-                    self.partitions.thin(&history.partition, Thinning { namer, bytes, may_remove_awaited }).await;
-                if thinned.records > 0 {
-                    let mut needed_by = one.who_needs(thinned.offsets.end);
-                    needed_by
-                        .extend((thinned.awaited > 0).then(|| format!("MQTT sessions ({} messages)", thinned.awaited)));
-                    let which = format!(", those of noisy MQTT topics such as {:.200}", thinned.noisiest);
-                    self.report(history, thinned.records as i64, &thinned.offsets, &which, needed_by);
-                }
-                result.map_err(|error| format!("{} cannot be thinned: {error}", history.name()))?;
-                Ok(thinned.has_advanced)
-            }
-            (Expendable::Oldest, _) => {
-                let Some((offsets, _)) = history.partition.delete_early(bytes, i64::MAX).await else {
-                    return Ok(false);
-                };
-                self.report(history, offsets.end - offsets.start, &offsets, "", one.who_needs(offsets.end));
-                Ok(true)
-            }
-            _ => Ok(false),
+        let Some(sessions) = sessions.clone().filter(|_| history.expendable == Expendable::Messages) else {
+            let awaited = sessions.as_ref().filter(|_| step == Step::Copied).map_or(end, |own| own.first_offset());
+            let Some(offsets) = history.partition.delete_early(bytes, end.min(awaited)).await else { return Ok(false) };
+            self.report(history, offsets.end - offsets.start, &offsets, reason, &one.who_needs(offsets.end));
+            return Ok(true);
+        };
+        let namer = tidemark_server::partition::namer(move |record, offset| {
+            sessions.judge(record, offset).filter(|_| offset < end).map(|(name, is_awaited)| Named { name, is_awaited })
+        });
+        let (thinned, result) =
+            self.partitions.thin(&history.partition, Thinning { namer, bytes, may_remove_awaited }, end).await;
+        if thinned.records > 0 {
+            let mut needed_by = one.who_needs(thinned.offsets.end);
+            needed_by.extend((thinned.awaited > 0).then(|| format!("MQTT sessions ({} messages)", thinned.awaited)));
+            let which = format!(", those of noisy MQTT topics such as {:.200}{reason}", thinned.noisiest);
+            self.report(history, thinned.records as i64, &thinned.offsets, &which, &needed_by);
         }
+        result.map_err(|error| format!("{} cannot be thinned: {error}", history.name()))?;
+        Ok(thinned.has_advanced)
     }
 
     /// Counts and logs a deletion, and makes it a loss if somebody has needed the records.
-    fn report(&self, history: &History, records: i64, offsets: &Range<i64>, which: &str, needed_by: Vec<String>) {
+    fn report(&self, history: &History, records: i64, offsets: &Range<i64>, which: &str, needed_by: &[String]) {
         self.partitions.note_deleted_early(records as u64);
         let (broker, name, Range { start, end }) = (self.probe.state.id(), history.name(), offsets);
         let message = format!(
@@ -252,12 +245,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn half_of_the_history_stays_until_its_writers_have_been_kept_out_for_a_day() {
         let mut floor = Floor::default();
-        assert_eq!([floor.spare_bytes(1000, false), floor.spare_bytes(600, true)], [500, 100]);
+        assert_eq!([floor.spare_bytes([1000; 2], false), floor.spare_bytes([600; 2], true)], [500, 100]);
         sleep(PATIENCE / 2).await;
-        assert_eq!([floor.spare_bytes(500, false), floor.spare_bytes(500, true)], [0, 0]);
+        assert_eq!([floor.spare_bytes([500; 2], false), floor.spare_bytes([500; 2], true)], [0, 0]);
         sleep(PATIENCE / 2).await;
-        assert_eq!(floor.spare_bytes(500, true), 0);
+        assert_eq!(floor.spare_bytes([500; 2], true), 0);
         sleep(PATIENCE / 2).await;
-        assert_eq!(floor.spare_bytes(500, true), 250);
+        assert_eq!(floor.spare_bytes([500; 2], true), 250);
+    }
+
+    #[test]
+    fn all_history_gives_way_to_other_partitions() {
+        let mut floor = Floor::default();
+        assert_eq!(
+            [[1000, 1000], [400, 1000], [100, 900]].map(|bytes| floor.spare_bytes(bytes, false)),
+            [500, 500, 400]
+        );
     }
 }

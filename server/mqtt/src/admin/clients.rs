@@ -13,7 +13,7 @@ use super::history::read_back;
 use crate::{
     broker::Broker,
     clients::Presence,
-    delivery::{Index, Subscription},
+    delivery::{Index, Snapshot, Subscription},
     identity::{BRIDGE, DEVICE, Identity, bridge_actor},
     message::{self, Message, Sender},
     name,
@@ -114,7 +114,7 @@ pub(super) async fn list(broker: &Broker, text: &str, lists_closed: bool) -> Res
     }
     let left_out = (connected.len() + closed.len()).saturating_sub(CLIENTS_MAX);
     let of_connected = |presence: &Presence| {
-        let (subscriptions, positions) = broker.hub.snapshot(&presence.subscriber);
+        let Snapshot { subscriptions, positions, .. } = broker.hub.snapshot(&presence.subscriber);
         let in_flight = presence.subscriber.in_flight.load(Ordering::Relaxed) as usize;
         Listed::new(
             &presence.subscriber.identity,

@@ -1,4 +1,4 @@
-//! What `cluster status` says about files, bridges, sites and rules.
+//! What `cluster status` says about files, bridges, sites, full tables and rules.
 
 use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
@@ -13,7 +13,9 @@ use crate::services::Services;
 impl HealthSource for Parts {
     fn problems(&self) -> Vec<BrokerProblem> {
         let all = self.file_logins.problems().chain(self.bridges.problems()).chain(self.sites.problems());
-        all.chain(open_user_levels(&self.broker.services))
+        let full = [self.broker.retained.describe_fullness(), self.broker.sessions.describe_fullness()];
+        all.chain(full.into_iter().flatten())
+            .chain(open_user_levels(&self.broker.services))
             .map(|message| BrokerProblem::new(kind::MQTT, message))
             .collect()
     }

@@ -83,7 +83,7 @@ pub(super) async fn list(broker: &Broker, actor: &Actor, filter: &str) -> Result
         };
         has_read_all &= read_back(&broker.services, (topic, *index), 0, partitions.len(), &mut note).await? == 0;
     }
-    broker.retained.table.refresh().await?;
+    broker.retained.catch_up().await?;
     let mut cursor = Some(String::new());
     while cursor.is_some() {
         if let Some(message) = broker.retained.step(&identity, filter, &mut cursor)

@@ -187,6 +187,7 @@ impl Connection<'_> {
     /// Gives a bridge's session the subscriptions of its `topic` lines, and no others.
     pub async fn become_bridge(&mut self, config: &BridgeConfig, dialed: Option<Box<Dialed>>) -> Result {
         self.dialed = dialed;
+        self.broker.retained.catch_up().await?;
         self.session.lifetime.expiry_s = if config.is_locally_clean { 0 } else { u32::MAX };
         let outgoing = config.topics.iter().filter(|topic| topic.goes_out);
         let wanted: Vec<_> =
@@ -212,6 +213,7 @@ impl Connection<'_> {
         self.unsubscribe(1, stale).await?;
         // CONNACK and UNSUBACK are for a client.
         self.socket.out.bytes.clear();
+        self.socket.out.count = 0;
         self.save().await
     }
 
@@ -227,7 +229,7 @@ impl Connection<'_> {
     /// Sends the other broker a message that is in no log.
     pub fn announce(&mut self, Publish { name, payload, .. }: &Publish) {
         if let Some(dialed) = &mut self.dialed {
-            let outgoing = Outgoing { name, payload, retain: dialed.sends_retained, ..Outgoing::default() };
+            let outgoing = Outgoing { retain: dialed.sends_retained, ..Outgoing::plain(name, payload) };
             dialed.note_sent(&self.subscriber.identity, name, &outgoing, self.socket.out.publish(&outgoing));
         }
     }

@@ -18,6 +18,7 @@ use crate::{
     policy::Policy,
     publisher::Write,
     refusal::{Reason, Refusal, Result},
+    table::Urgency,
 };
 
 /// With this many uncommitted bytes, the broker stops reading from the client.
@@ -88,7 +89,7 @@ impl Connection<'_> {
         handled
     }
 
-    async fn take_publish(&mut self, publish: Publish) -> Result {
+    async fn take_publish(&mut self, mut publish: Publish) -> Result {
         let (config, subscriber, Publish { id, qos, .. }) =
             (&self.broker.services.config, self.subscriber.clone(), &publish);
         let (id, qos, publisher) = (*id, *qos, self.broker.publisher(&subscriber.identity));
@@ -126,9 +127,20 @@ impl Connection<'_> {
                 self.session.unreleased.insert(id);
                 self.session.used_ids.push(id);
                 self.inbound.first_id.get_or_insert(id);
-                self.must_save = true;
+                self.save_before_output(Urgency::Durable);
             }
             return self.answer(label, written);
+        }
+        if qos == 0 && publisher.live.is_some() {
+            let is_urgent = !self.broker.shared.is_empty();
+            publish = match self.answering(pin!(publisher.send_ahead(publish, is_urgent))).await? {
+                Ok(None) => {
+                    self.note_accepted(&label.name);
+                    return Ok(());
+                }
+                Ok(Some(unsuited)) => unsuited,
+                Err(refusal) => return self.refuse_in_turn(label, refusal).await,
+            };
         }
         // Messages keep their order only on the same way.
         let follows_fenced = self.inbound.is_fenced && !self.inbound.uncommitted.is_empty();
@@ -144,17 +156,26 @@ impl Connection<'_> {
                 self.inbound.bytes += bytes;
                 Ok(())
             }
-            Err(refusal) => {
-                poll_fn(|context| self.poll_commits(context)).await?;
-                self.answer(label, Err(refusal))
-            }
+            Err(refusal) => self.refuse_in_turn(label, refusal).await,
         }
     }
 
     /// Refuses a message in its turn.
     pub(super) async fn refuse(&mut self, Publish { id, qos, name, .. }: Publish, refusal: Refusal) -> Result {
+        self.refuse_in_turn(Label { id, qos, name }, refusal).await
+    }
+
+    async fn refuse_in_turn(&mut self, label: Label, refusal: Refusal) -> Result {
         poll_fn(|context| self.poll_commits(context)).await?;
-        self.answer(Label { id, qos, name }, Err(refusal))
+        self.answer(label, Err(refusal))
+    }
+
+    /// Ends the report that a refused message holds this client up, if its first message is accepted.
+    fn note_accepted(&mut self, name: &str) {
+        let identity = &self.subscriber.identity;
+        if !std::mem::replace(&mut self.inbound.has_answered, true) {
+            self.broker.services.refused_clients.forget(identity, identity.actor.address, name);
+        }
     }
 
     /// Awaits some work, and meanwhile answers the earlier messages, which may hold the memory that it waits for.
@@ -184,10 +205,11 @@ impl Connection<'_> {
 
     /// A failure ends the connection if the client cannot be told otherwise, or if it should send the message again.
     fn answer(&mut self, Label { id, qos, name }: Label, mut result: Result) -> Result {
-        let (services, identity) = (&self.broker.services, &self.subscriber.identity);
-        if !std::mem::replace(&mut self.inbound.has_answered, true) && result.is_ok() {
-            services.refused_clients.forget(identity, identity.actor.address, &name);
+        if result.is_ok() {
+            self.note_accepted(&name);
         }
+        self.inbound.has_answered = true;
+        let (services, identity) = (&self.broker.services, &self.subscriber.identity);
         (if result.is_ok() { &services.metrics.published } else { &services.metrics.refused })(1);
         if let Err(refusal) = &mut result {
             if qos == 2 {
@@ -241,7 +263,9 @@ impl Connection<'_> {
     pub(super) fn release(&mut self, id: u16) {
         self.inbound.has_repeated |= self.inbound.first_id == Some(id);
         let is_known = self.session.unreleased.remove(&id);
-        self.must_save |= is_known && self.is_persistent();
+        if is_known {
+            self.save_before_output(Urgency::Durable);
+        }
         let known = Reason::PacketIdNotFound.unless(is_known, "the message was released before");
         self.socket.out.ack(Ack::Completed, id, known.err().as_ref());
     }

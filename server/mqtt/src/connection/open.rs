@@ -9,7 +9,7 @@ use super::{Connection, inbound::adapt, outbound::Outbound};
 use crate::{
     broker::Broker,
     clients::Presence,
-    delivery::Subscriber,
+    delivery::{Snapshot, Subscriber},
     identity::Identity,
     login::{Login, negotiate},
     message::Message,
@@ -120,7 +120,8 @@ impl<'a> Connection<'a> {
             (std::mem::take(&mut session.subscriptions), std::mem::take(&mut session.positions));
         let shared: Vec<_> = subscriptions.iter().filter(|one| one.is_shared()).cloned().collect();
         let wants_figures = subscriptions.iter().any(|one| name::is_of_system(&one.filter));
-        let starts = broker.hub.resume(&subscriber, subscriptions, &positions, &ends);
+        let snapshot = Snapshot { subscriptions, positions, sent_ahead: session.sent_ahead };
+        let starts = broker.hub.resume(&subscriber, snapshot, &ends);
         let included = if starts.is_empty() { Ok(()) } else { broker.retained.include(&starts).await };
         included
             .and_then(|()| socket.out.accept_connection(continues, &properties))
@@ -152,6 +153,7 @@ impl<'a> Connection<'a> {
             has_stored_password,
             device,
             save_at: None,
+            has_progressed: false,
             timer: Timer::new(silence_max),
             broker,
             socket,

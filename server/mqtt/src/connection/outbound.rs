@@ -17,6 +17,7 @@ use crate::{
     },
     refusal::{Reason, Result},
     session::{Flight, Session},
+    table::Urgency,
 };
 
 /// The messages in flight to a client of MQTT 3.1.1, which cannot name a limit.
@@ -80,12 +81,20 @@ impl Outbound {
     /// Reads the messages that the last connection had in flight.
     pub async fn restore(&mut self, broker: &Broker, identity: &Identity, session: &Session) -> Result {
         let (services, mut fetched) = (&broker.services, None::<Fetched>);
-        if !session.subscriptions.is_empty() || !session.flights.is_empty() {
+        if session.flights.iter().any(|flight| matches!(flight.source, Some(Source::Retained(_)))) {
+            broker.retained.catch_up().await?;
+        } else if !session.subscriptions.is_empty() {
             broker.retained.table.refresh().await?;
         }
+        let is_in_log = |flight: &Flight| matches!(flight.source, Some(Source::Log { .. }));
+        let _turn = match session.flights.iter().any(is_in_log) {
+            true => broker.hub.turn_to_read().await,
+            false => None,
+        };
         for flight in &session.flights {
             let entry = match &flight.source {
-                None => None,
+                // A message that was sent ahead of the log cannot be found again.
+                None | Some(Source::Log { offset: ..0, .. }) => None,
                 Some(Source::Retained(name)) => broker
                     .retained
                     .get(identity, name)
@@ -212,7 +221,9 @@ impl Connection<'_> {
         if is_sent && qos > 0 {
             let flight = Flight { id, source: Some(delivery.source()), terms: delivery.terms };
             self.outbound.push(flight, message.wire_size(), delivery.lease);
-            self.must_save |= qos == 2 && self.is_persistent();
+            if qos == 2 {
+                self.save_before_output(Urgency::Durable);
+            }
             self.save_soon();
         } else if let Some(lease) = delivery.lease {
             lease.finish();
@@ -254,7 +265,7 @@ impl Connection<'_> {
             .subscription_ids
             .iter()
             .for_each(|id| property::put(&mut own, property::SUBSCRIPTION_ID, Value::Number(*id)));
-        let (name, before) = (if known.is_some() { "" } else { &own_name }, out.bytes.len());
+        let (name, before) = (if known.is_some() { "" } else { &own_name }, out.unsent_bytes());
         let outgoing = Outgoing {
             name,
             id,
@@ -273,7 +284,7 @@ impl Connection<'_> {
             aliases.push(content.name.clone());
         }
         services.totals.sent.add_message(payload);
-        *unsent_bytes += out.bytes.len() - before;
+        *unsent_bytes += out.unsent_bytes() - before;
         Ok(true)
     }
 
@@ -306,7 +317,7 @@ impl Connection<'_> {
         Reason::ProtocolError.unless(fits, "the acknowledgement does not fit the QoS or the state of its message")?;
         if continues {
             flight.source = None;
-            self.must_save |= self.is_persistent();
+            self.save_before_output(Urgency::Durable);
             self.socket.out.ack(Ack::Released, id, None);
         } else if let Some(InFlight { bytes, lease, .. }) = outbound.in_flight.remove(place) {
             outbound.in_flight_bytes -= bytes;

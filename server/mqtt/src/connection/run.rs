@@ -16,13 +16,14 @@ use tokio::{
 use super::{Dialed, inbound::Inbound, outbound::Outbound};
 use crate::{
     broker::Broker,
-    delivery::Subscriber,
+    delivery::{Snapshot, Subscriber},
     login::DeviceLogin,
     packet::{Ack, Packet},
     refusal::{Reason, Refusal, Result},
     session::{Claim, Session},
     signal::{Signal, USER_REMOVED, WORK},
     socket::Socket,
+    table::Urgency,
     timer::Timer,
 };
 
@@ -53,6 +54,8 @@ pub(crate) struct Connection<'a> {
     /// The output must not be sent before the session is stored.
     pub(super) must_save: bool,
     pub(super) save_at: Option<Instant>,
+    /// Whether messages were sent or acknowledged since the session was stored.
+    pub(super) has_progressed: bool,
     pub(super) heard_at: Instant,
     pub(super) silence_max: Duration,
     pub(super) login_ends_at: Option<Instant>,
@@ -75,16 +78,25 @@ impl<'a> Connection<'a> {
         self.session.lifetime.expiry_s > 0
     }
 
+    /// Has a persistent session stored before the output is sent.
+    pub(super) fn save_before_output(&mut self, urgency: Urgency) {
+        if self.is_persistent() {
+            self.must_save = true;
+            self.claim.demand(urgency);
+        }
+    }
+
     pub(super) fn save_soon(&mut self) {
         if self.is_persistent() {
+            self.has_progressed = true;
             let soon = Instant::now() + SAVE_AFTER;
             self.save_at = Some(self.save_at.map_or(soon, |planned| planned.min(soon)));
         }
     }
 
     fn snapshot(&self) -> Session {
-        let (subscriptions, positions) = self.broker.hub.snapshot(&self.subscriber);
-        Session { subscriptions, positions, flights: self.outbound.flights(), ..self.session.clone() }
+        let Snapshot { subscriptions, positions, sent_ahead } = self.broker.hub.snapshot(&self.subscriber);
+        Session { subscriptions, positions, sent_ahead, flights: self.outbound.flights(), ..self.session.clone() }
     }
 
     pub(super) fn save(&mut self) -> BoxFuture<'_, Result> {
@@ -92,7 +104,7 @@ impl<'a> Connection<'a> {
             self.renew_ticket();
             let (session, began) = (self.snapshot(), Instant::now());
             self.claim.save(&session).await?;
-            (self.must_save, self.save_at) = (false, None);
+            (self.must_save, self.save_at, self.has_progressed) = (false, None, false);
             self.heard_at += began.elapsed();
             Ok(())
         })
@@ -166,8 +178,13 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
+    fn is_listening(&self) -> bool {
+        self.has_room_for_publishes() && !self.socket.stream.waits_for_room()
+    }
+
     fn may_read(&self) -> bool {
-        self.has_room_for_publishes() && self.socket.out.bytes.len() < self.outbound.unsent_bytes + RESPONSE_BYTES_MAX
+        self.has_room_for_publishes()
+            && self.socket.out.unsent_bytes() < self.outbound.unsent_bytes + RESPONSE_BYTES_MAX
     }
 
     /// Sends the output, and resolves when the loop has something to do. Returns false at the end of the stream.
@@ -184,7 +201,7 @@ impl<'a> Connection<'a> {
             .iter_mut()
             .try_for_each(|device| device.poll_allowed(context))
             .inspect_err(|_| self.session.will = None)?;
-        if !self.has_room_for_publishes() {
+        if !self.is_listening() {
             // The client is not silent while the broker does not listen.
             self.heard_at = Instant::now();
         }
@@ -198,12 +215,12 @@ impl<'a> Connection<'a> {
             && let Poll::Ready(is_open) = self.socket.poll_read(context)
         {
             if !is_open {
-                return Poll::Ready(Ok(false));
+                return Poll::Ready(self.socket.check_end().map(|()| false));
             }
             (has_input, self.heard_at) = (true, Instant::now());
         }
         // A task without budget is not told what its socket has received.
-        let is_silent = !has_input && self.has_room_for_publishes() && has_budget_remaining();
+        let is_silent = !has_input && self.is_listening() && has_budget_remaining();
         if self.poll_timer(context, is_silent)?.is_ready() || has_input || self.may_send() {
             Poll::Ready(Ok(true))
         } else {
@@ -232,7 +249,9 @@ impl<'a> Connection<'a> {
             .unless(self.login_ends_at.is_none_or(|end| now < end), "the token or the certificate has expired")?;
         self.inbound.paused_until.take_if(|end| *end <= now);
         self.outbound.paused_until.take_if(|end| *end <= now);
-        self.must_save |= self.save_at.take_if(|at| *at <= now).is_some() && !self.claim.is_stored(&self.snapshot());
+        if self.save_at.take_if(|at| *at <= now).is_some() && !self.claim.is_stored(&self.snapshot()) {
+            self.save_before_output(if self.has_progressed { Urgency::Soon } else { Urgency::Late });
+        }
         Poll::Ready(Ok(()))
     }
 
@@ -245,7 +264,8 @@ impl<'a> Connection<'a> {
                 result = result.and(Err(refusal));
             }
             let mut session = self.snapshot();
-            let Self { broker, socket, claim, subscriber, outbound, must_save, dialed, .. } = *self;
+            let Self { broker, socket, mut claim, subscriber, outbound, must_save, dialed, .. } = *self;
+            claim.demand(Urgency::Patient);
             broker.clients.remove(&subscriber);
             // Nobody else knows the listener whose ACL file applies to the will.
             let is_denied = |name| subscriber.identity.policy.is_some() && subscriber.identity.target(name).is_err();

@@ -2,12 +2,15 @@
 
 use std::future::poll_fn;
 
+use tidemark_system::memory;
+
 use super::Connection;
 use crate::{
     delivery::Subscription,
     name,
     packet::Options,
     refusal::{Reason, Result},
+    table::Urgency,
 };
 
 /// A session is written as a whole, and each of its messages is compared with all its filters.
@@ -51,6 +54,7 @@ impl Connection<'_> {
             };
             let mut admitted = self.admit(&wanted, &added);
             if admitted.is_ok() && wanted.is_shared() {
+                broker.settle_live().await;
                 admitted = broker.shared.open(&self.subscriber, &wanted).await;
             }
             if admitted.is_ok() && name::is_of_system(&wanted.filter) {
@@ -80,7 +84,10 @@ impl Connection<'_> {
         broker.retained.include(&starts).await?;
         self.subscriber.skip_absent_retained(&broker.retained);
         // The stored sessions also show whether a shared subscription still has a member.
-        self.must_save |= self.is_persistent() || !shared.is_empty();
+        if self.is_persistent() || !shared.is_empty() {
+            self.must_save = true;
+            self.claim.demand(Urgency::Patient);
+        }
         of_system.iter().for_each(|filter| broker.sys.subscribe(&self.subscriber, filter.as_deref()));
         self.outbound.may_have_more = true;
         Ok(results)
@@ -101,6 +108,7 @@ impl Connection<'_> {
         } else if self.is_persistent() || wanted.is_shared() {
             self.broker.sessions.check_space(identity)?;
         }
+        Reason::QuotaExceeded.unless(!memory::is_exhausted(), "the broker has no memory for further subscriptions")?;
         let all = || outbox.subscriptions.iter().chain(added).chain([wanted]);
         let fits =
             all().count() <= SUBSCRIPTIONS_MAX && all().map(|one| one.filter.len()).sum::<usize>() <= FILTERS_BYTES_MAX;
@@ -134,6 +142,7 @@ impl Connection<'_> {
         }
         let removed = self.broker.hub.unsubscribe(&self.subscriber, Some(&filters));
         if removed.iter().any(|one| self.is_persistent() || one.is_shared()) {
+            self.claim.demand(Urgency::Patient);
             self.save().await?;
             self.broker.delete_unused_groups(self.subscriber.identity.scope(), &removed).await?;
         }

@@ -4,10 +4,22 @@ use std::{sync::Arc, time::Duration};
 
 use tidemark_client::{Position, wire::wanted_keys::WantedKeys};
 use tidemark_server_gateway::{Follower, GuardedRecord};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::SemaphorePermit,
+    time::{Instant, sleep, timeout},
+};
 
-use super::{Hub, Subscriber, Subscription, feed::after};
-use crate::{former_rules::PartitionId, message, name, signal::WORK};
+use super::{
+    Hub, Subscriber, Subscription,
+    feed::after,
+    outbox::{Outbox, Queued},
+};
+use crate::{
+    former_rules::PartitionId,
+    message::{self, Serial},
+    name,
+    signal::WORK,
+};
 
 /// A partition without a leader gives its turn to others after this time.
 const TURN: Duration = Duration::from_secs(2);
@@ -44,8 +56,15 @@ impl Hub {
             }
         }
     }
+
+    /// Waits for a turn to read the log outside the hub. A client that connects does not wait for a partition of others.
+    pub async fn turn_to_read(&self) -> Option<SemaphorePermit<'_>> {
+        timeout(TURN, self.backlog_reads.acquire()).await.ok()?.ok()
+    }
+
     /// Starts one fetch if the session is behind. The connection calls this whenever its outbox is empty.
     pub fn refill(self: &Arc<Self>, subscriber: &Arc<Subscriber>) {
+        self.rejoin_ahead(subscriber);
         let mut outbox = subscriber.outbox.lock();
         let is_due = |own: &super::outbox::OwnPosition| {
             own.is_behind && !outbox.is_reading && !outbox.is_held(own.partition, own.position.offset)
@@ -72,7 +91,9 @@ impl Hub {
         let Some((topic, _)) = self.state.lock().feeds.get(&partition).cloned() else { return };
         let (names, additions) = {
             // A session that has fallen behind while it was connected wants much of what there is.
-            let mut outbox = subscriber.outbox.lock();
+            let (state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
+            // The read may find the records of messages that are still held.
+            outbox.cursor.lacks_from.get_or_insert(state.ahead.released);
             let was_away = outbox.own_position(partition).is_some_and(|own| from.offset < own.connected_at);
             (wanted_names(&outbox.subscriptions).filter(|_| was_away), outbox.additions)
         };
@@ -98,7 +119,13 @@ impl Hub {
             }
             let is_wanted = |name| outbox.subscriptions.iter().any(|one| name::matches(&one.filter, name));
             let queued = record.filter(|guarded| message::name_of(&guarded.record).is_some_and(is_wanted));
-            let queued = queued.and_then(|record| self.queued(partition, position, record));
+            let serial = queued.and_then(|guarded| Serial::of(&guarded.record, self.run));
+            let Ok(queued) = queued.map_or(Ok(None), |record| self.queued(partition, position, record)) else {
+                return false;
+            };
+            let queued = queued.filter(|queued| {
+                serial.is_none_or(|serial| outbox.cursor.wants(serial, &queued.entry.message, &subscriber.identity))
+            });
             let queued = queued.filter(|queued| {
                 outbox.terms(&subscriber.identity, queued).is_some_and(|terms| {
                     terms.qos > 0
@@ -107,7 +134,10 @@ impl Hub {
                         || (limits.queues_retained && terms.retain)
                 })
             });
-            let is_taken = queued.is_none_or(|queued| outbox.push(&queued, self.memory.is_scarce()));
+            let is_taken = queued.is_none_or(|queued| match position.offset < connected_at {
+                true => self.push_from_absence(subscriber, &mut outbox, &queued),
+                false => outbox.push(&queued, self.is_scarce()),
+            });
             if let Some(own) = outbox.own_position(partition) {
                 expected = after(position, record.filter(|_| is_taken));
                 own.position = expected;
@@ -115,6 +145,25 @@ impl Hub {
             is_taken
         };
         reader.read(&event, &mut sink).await;
+    }
+
+    /// Like [`Outbox::push`]. As in Mosquitto, the newer messages are dropped when the session has had as many as it may queue.
+    fn push_from_absence(&self, subscriber: &Subscriber, outbox: &mut Outbox, queued: &Arc<Queued>) -> bool {
+        let (identity, [count, bytes]) = (&subscriber.identity, outbox.from_absence);
+        let [count_max, bytes_max] = identity.limits().queued_max.map(|max| max.unwrap_or(usize::MAX));
+        if count >= count_max || bytes >= bytes_max {
+            (self.services.metrics.dropped)(1);
+            self.services.totals.dropped.add(1);
+            self.services.warn(format_args!(
+                "{identity} misses messages, because max_queued_messages or max_queued_bytes is reached"
+            ));
+            return true;
+        }
+        let is_taken = outbox.push(queued, self.is_scarce());
+        if is_taken {
+            outbox.from_absence = [count + 1, bytes + queued.entry.payload.size()];
+        }
+        is_taken
     }
 
     /// Lets the feed serve a session that has reached it. Otherwise this returns the session's position.

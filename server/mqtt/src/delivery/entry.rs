@@ -20,10 +20,13 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub fn of_retained(rules: &Rules, mut message: Message) -> Option<Self> {
-        let target = rules.target(&message.content.name).ok()?;
+    pub fn of_retained(rules: &Rules, message: Message) -> Option<Self> {
+        Some(Self::of_message(rules.target(&message.content.name).ok()?, message))
+    }
+
+    pub fn of_message(target: Target, mut message: Message) -> Self {
         let payload = Guarded::new(&target.topic, std::mem::take(&mut message.content.payload));
-        Some(Self { target, message, payload, memory: Reservation::default() })
+        Self { target, message, payload, memory: Reservation::default() }
     }
 
     /// The approximate memory that the entry takes.
@@ -38,6 +41,16 @@ impl Entry {
     /// The rules must map the record's name to its topic, or must have done so when it was written. Otherwise the writers
     /// of one topic could publish under the names of another.
     pub fn of_record(services: &Services, own_rules: Option<&Rules>, guarded: &GuardedRecord<'_>) -> Option<Self> {
+        Self::with_payload(services, own_rules, guarded, guarded.shared_value(&services.payloads, false).ok()?)
+    }
+
+    /// Like [`Self::of_record`], for a caller that has the record's value.
+    pub(super) fn with_payload(
+        services: &Services,
+        own_rules: Option<&Rules>,
+        guarded: &GuardedRecord<'_>,
+        payload: Guarded,
+    ) -> Option<Self> {
         let &GuardedRecord { topic, partition: index, ref record, .. } = guarded;
         let name = message::name_of(record)?;
         let place = || Some(((services.cluster.broker.topic(topic)?.id, index), record.offset, record.timestamp_ms));
@@ -48,12 +61,7 @@ impl Entry {
         };
         let target =
             target.unwrap_or_else(|| Target { topic: topic.to_owned(), is_confined: true, ..Target::default() });
-        Some(Self {
-            message: Message::of_record(name, record),
-            payload: guarded.value(),
-            target,
-            memory: Reservation::default(),
-        })
+        Some(Self { message: Message::of_record(name, record), payload, target, memory: Reservation::default() })
     }
 }
 
@@ -82,7 +90,7 @@ pub(crate) enum Source {
 pub(crate) struct Delivery {
     pub entry: Arc<Entry>,
     pub terms: Terms,
-    /// The partition and the offset, unless the message is retained or leased.
+    /// The partition and the offset, unless the message is retained or leased. One that is ahead of the log has -1.
     pub place: Option<(i32, i64)>,
     pub lease: Option<Lease>,
 }

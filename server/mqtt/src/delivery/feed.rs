@@ -5,8 +5,11 @@ use std::{sync::Arc, time::Duration};
 use tidemark_client::Position;
 use tidemark_server_gateway::{Follower, GuardedRecord};
 
-use super::{Hub, hub::Feeds};
-use crate::{former_rules::PartitionId, message};
+use super::{Hub, Subscriber, hub::Feeds};
+use crate::{
+    former_rules::PartitionId,
+    message::{self, Serial},
+};
 
 const FETCH_WAIT: Duration = Duration::from_secs(20);
 
@@ -47,22 +50,27 @@ impl Hub {
     /// Offers a record and moves the feed under one lock, so that a session's position is right at any moment.
     fn dispatch(&self, partition: PartitionId, position: Position, record: Option<&GuardedRecord<'_>>) -> bool {
         let state = &mut *self.state.lock();
-        let Some((_, of_feed)) = state.feeds.get_mut(&partition).filter(|_| !state.is_reader_stale) else {
-            return false;
-        };
-        if position.offset < std::mem::replace(of_feed, after(position, record)).offset {
+        let (serial, is_scarce) = (record.and_then(|one| Serial::of(&one.record, self.run)), self.is_scarce());
+        let Some(&(_, before)) = state.feeds.get(&partition).filter(|_| !state.is_reader_stale) else { return false };
+        serial.inspect(|serial| state.read_early(*serial, is_scarce));
+        state.feeds.entry(partition).and_modify(|(_, of_feed)| *of_feed = after(position, record));
+        if position.offset < before.offset {
             state.patterns.subscribers().for_each(|subscriber| subscriber.outbox.lock().truncate(partition, position));
         }
         let matching = record
             .and_then(|guarded| message::name_of(&guarded.record))
             .map(|name| state.filters.matching(name))
             .unwrap_or_default();
-        if let Some(queued) =
-            record.filter(|_| !matching.is_empty()).and_then(|record| self.queued(partition, position, record))
-        {
-            let is_scarce = self.memory.is_scarce();
-            state.offers += 1;
-            matching.into_iter().flatten().for_each(|subscriber| subscriber.offer(state.offers, &queued, is_scarce));
+        let lacks = |one: &Arc<Subscriber>| serial.is_none_or(|serial| one.outbox.lock().cursor.lacks(serial));
+        let record = record.filter(|_| matching.iter().copied().flatten().any(lacks));
+        let subscribers = matching.into_iter().flatten();
+        match record.map_or(Ok(None), |record| self.queued(partition, position, record)) {
+            Ok(Some(queued)) => {
+                state.offers += 1;
+                subscribers.for_each(|subscriber| subscriber.offer(state.offers, &queued, serial, is_scarce));
+            }
+            Ok(None) => {}
+            Err(_) => subscribers.for_each(|subscriber| subscriber.fall_behind(partition, position)),
         }
         true
     }

@@ -7,25 +7,24 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tidemark_client::{Position, admin::OffsetSpec};
-use tidemark_server_gateway::{GuardedRecord, MemoryBudget};
+use tidemark_server_gateway::{GuardedRecord, OutOfMemory, SharedValues};
 use tidemark_system::Mutex;
 use tokio::{
     sync::{Notify, Semaphore},
     time::Instant,
 };
 
-use super::{Entry, Subscriber, Subscription, index::Index, outbox::Queued};
+use super::{Entry, Subscriber, Subscription, ahead::Ahead, index::Index, outbox::Queued};
 use crate::{
     former_rules::{Offsets, PartitionId},
     identity::Identity,
+    message::{RunId, Serial},
     name,
     refusal::Result,
     rules,
     services::Services,
 };
 
-/// The memory for the messages in all outboxes.
-const QUEUES_BYTES: usize = 128 << 20;
 const BACKLOG_READS_MAX: usize = 8;
 /// How long a new subscription waits for earlier publishes, some of which may be stuck.
 const FLUSH_WAIT: Duration = Duration::from_millis(500);
@@ -35,8 +34,8 @@ pub(crate) struct Hub {
     pub(super) state: Mutex<State>,
     /// The patterns or the feeds have changed.
     pub(super) changed: Notify,
-    pub(super) memory: MemoryBudget,
     pub(super) backlog_reads: Semaphore,
+    pub run: RunId,
 }
 
 #[derive(Default)]
@@ -48,8 +47,16 @@ pub(super) struct State {
     /// A feed was added or removed since the reader was given their positions.
     pub is_reader_stale: bool,
     pub offers: u64,
+    pub ahead: Ahead,
     /// When each partition's leader was asked to index its keys.
     pub indexed: BTreeMap<PartitionId, Instant>,
+}
+
+/// The part of a session that the hub has while it is connected.
+pub(crate) struct Snapshot {
+    pub subscriptions: Vec<Subscription>,
+    pub positions: Vec<(PartitionId, Position)>,
+    pub sent_ahead: Option<(RunId, Serial)>,
 }
 
 /// The topic's name and a position for each partition.
@@ -61,8 +68,12 @@ pub(super) fn beginning((topic_id, _): PartitionId) -> Position {
 
 impl Hub {
     pub fn start(services: Arc<Services>) -> Arc<Self> {
-        let (memory, backlog_reads) = (MemoryBudget::new(QUEUES_BYTES).exempting(0), Semaphore::new(BACKLOG_READS_MAX));
-        let hub = Arc::new(Self { services, state: Mutex::default(), changed: Notify::new(), memory, backlog_reads });
+        // A read holds a message as it was fetched, and its copy.
+        let reads = services.outboxes.bytes() / 2 / (services.config.packet_bytes_max as usize).max(1);
+        let backlog_reads = Semaphore::new(reads.clamp(1, BACKLOG_READS_MAX));
+        // Six digits keep the header of each record short.
+        let run = services.cluster.client.environment().random().below(1 << 24) as RunId;
+        let hub = Arc::new(Self { services, state: Mutex::default(), changed: Notify::new(), backlog_reads, run });
         hub.services.cluster.spawn(hub.clone().feed().boxed());
         hub
     }
@@ -171,7 +182,7 @@ impl Hub {
     }
 
     /// Returns what [`Self::resume`] needs. No position passes a message that has not been sent.
-    pub fn snapshot(&self, subscriber: &Subscriber) -> (Vec<Subscription>, Vec<(PartitionId, Position)>) {
+    pub fn snapshot(&self, subscriber: &Subscriber) -> Snapshot {
         let (state, mut outbox) = (self.state.lock(), subscriber.outbox.lock());
         let mut positions = state.feeds_of(&subscriber.identity.patterns(&outbox.subscriptions));
         positions.iter_mut().for_each(|(partition, position)| *position = outbox.position(*partition, *position));
@@ -180,7 +191,10 @@ impl Hub {
                 positions.iter().any(|(partition, position)| partition == own && position.offset < *start)
             });
         }
-        (outbox.subscriptions.clone(), positions)
+        let unsent = outbox.queue.iter().find_map(|queued| queued.early).or(outbox.cursor.lacks_from);
+        let sent_ahead =
+            Some(unsent.unwrap_or(state.ahead.released)).filter(|end| end.0 > 0).map(|end| (self.run, end));
+        Snapshot { subscriptions: outbox.subscriptions.clone(), positions, sent_ahead }
     }
 
     pub(super) fn queued(
@@ -188,12 +202,19 @@ impl Hub {
         partition: PartitionId,
         position: Position,
         record: &GuardedRecord<'_>,
-    ) -> Option<Arc<Queued>> {
-        let mut entry = Entry::of_record(&self.services, None, record)?;
-        let size = entry.size();
+    ) -> std::result::Result<Option<Arc<Queued>>, OutOfMemory> {
+        let payload = record.shared_value(&self.services.payloads, true)?;
+        let Some(mut entry) = Entry::with_payload(&self.services, None, record, payload) else { return Ok(None) };
+        // A large payload has its own reservation.
+        let size = if SharedValues::covers(entry.payload.size()) { entry.message.size() } else { entry.size() };
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
-        let _ = entry.memory.resize(&self.memory, size);
-        Some(Arc::new(Queued { entry: Arc::new(entry), partition, position }))
+        let _ = entry.memory.resize(&self.services.outboxes, size);
+        Ok(Some(Arc::new(Queued { entry: Arc::new(entry), partition, position, early: None })))
+    }
+
+    /// Whether the outboxes must stay short.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.services.outboxes.is_scarce() || self.services.payloads.is_scarce()
     }
 }
 

@@ -8,11 +8,11 @@ use std::{
 use tidemark_client::Position;
 use tidemark_system::Mutex;
 
-use super::{Delivery, Entry, Terms, hub::Feeds};
+use super::{Delivery, Entry, Terms, ahead::Cursor, hub::Feeds};
 use crate::{
     former_rules::{Offsets, PartitionId},
     identity::Identity,
-    message::Message,
+    message::{Message, Serial},
     name,
     packet::Options,
     retained::Retained,
@@ -64,6 +64,8 @@ pub(super) struct Queued {
     pub entry: Arc<Entry>,
     pub partition: PartitionId,
     pub position: Position,
+    /// The number of a message that is ahead of the log. Its record will be at the position or behind it.
+    pub early: Option<Serial>,
 }
 
 /// The position of a session in a partition in which it is not at the position of the feed.
@@ -74,6 +76,13 @@ pub(super) struct OwnPosition {
     pub is_behind: bool,
     /// The session was not connected below this offset, so it gets nothing at QoS 0 from there.
     pub connected_at: i64,
+}
+
+impl OwnPosition {
+    /// The position of a connected session that must read from the log.
+    fn behind(partition: PartitionId, position: Position) -> Self {
+        Self { partition, position, is_behind: true, connected_at: 0 }
+    }
 }
 
 pub(crate) struct Subscriber {
@@ -100,6 +109,9 @@ pub(crate) struct Outbox {
     pub(super) leased: VecDeque<Delivery>,
     /// The number of the last record that the feed has offered. It offers one for each matching filter.
     last_offer: u64,
+    pub(super) cursor: Cursor,
+    /// The messages from its absence that the session has been given, and their bytes.
+    pub(super) from_absence: [usize; 2],
 }
 
 impl Outbox {
@@ -112,6 +124,14 @@ impl Outbox {
 
     pub(super) fn own_position(&mut self, partition: PartitionId) -> Option<&mut OwnPosition> {
         self.own_positions.iter_mut().find(|own| own.partition == partition)
+    }
+
+    /// Returns whether the session takes what the feed has at this position. It then needs no position of its own.
+    fn joins_feed(&mut self, partition: PartitionId, position: Position) -> bool {
+        let joins =
+            self.own_position(partition).is_none_or(|own| !own.is_behind && own.position.offset <= position.offset);
+        self.own_positions.retain(|own| !joins || own.partition != partition);
+        joins
     }
 
     /// Returns the position before the first record that the session has not sent yet.
@@ -133,12 +153,7 @@ impl Outbox {
                 .retain(|own| own.partition != partition || own.is_behind || own.position.offset > of_feed.offset);
             match self.own_position(partition) {
                 Some(own) => own.is_behind |= own.position.offset < end,
-                None if of_feed.offset < end => self.own_positions.push(OwnPosition {
-                    partition,
-                    position: of_feed,
-                    is_behind: true,
-                    connected_at: 0,
-                }),
+                None if of_feed.offset < end => self.own_positions.push(OwnPosition::behind(partition, of_feed)),
                 None => {}
             }
         }
@@ -177,10 +192,17 @@ impl Outbox {
         }
     }
 
+    pub(super) fn has_room(&self, is_scarce: bool) -> bool {
+        self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX }
+    }
+
+    pub(super) fn is_new_offer(&mut self, number: u64) -> bool {
+        std::mem::replace(&mut self.last_offer, number) != number
+    }
+
     /// Returns false if the queue is full, or if the message must wait behind a barrier.
     pub(super) fn push(&mut self, queued: &Arc<Queued>, is_scarce: bool) -> bool {
-        let has_room = self.bytes < if is_scarce { SCARCE_QUEUE_BYTES_MAX } else { QUEUE_BYTES_MAX }
-            && !self.is_held(queued.partition, queued.position.offset);
+        let has_room = self.has_room(is_scarce) && !self.is_held(queued.partition, queued.position.offset);
         if has_room {
             self.bytes += queued.entry.size();
             self.queue.push_back(queued.clone());
@@ -189,12 +211,17 @@ impl Outbox {
     }
 
     /// Returns `None` if the message is not for this session.
-    pub(super) fn terms(&self, identity: &Identity, Queued { entry, partition, position }: &Queued) -> Option<Terms> {
+    pub(super) fn terms(
+        &self,
+        identity: &Identity,
+        Queued { entry, partition, position, early }: &Queued,
+    ) -> Option<Terms> {
         let message = &entry.message;
         let applies = |one: &&Subscription| {
             name::matches(&one.filter, &message.content.name)
                 && !(one.is_shared() || (one.options.no_local() && message.sender == identity.sender))
-                && one.starts.iter().all(|(own, start)| own != partition || *start <= position.offset)
+                && (early.is_some()
+                    || one.starts.iter().all(|(own, start)| own != partition || *start <= position.offset))
         };
         let terms = self
             .subscriptions
@@ -206,29 +233,33 @@ impl Outbox {
 }
 
 impl Subscriber {
-    pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, is_scarce: bool) {
+    /// `serial` is the number with which the message has gone ahead of the log.
+    pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, serial: Option<Serial>, is_scarce: bool) {
         let (mut outbox, Queued { partition, position, .. }) = (self.outbox.lock(), &**queued);
-        if std::mem::replace(&mut outbox.last_offer, number) == number || !self.identity.can_reach(&queued.entry.target)
+        let is_wanted = serial.is_none_or(|serial| outbox.cursor.wants(serial, &queued.entry.message, &self.identity));
+        if !outbox.is_new_offer(number)
+            || !is_wanted
+            || !self.identity.can_reach(&queued.entry.target)
+            || !outbox.joins_feed(*partition, *position)
         {
             return;
-        } else if let Some(own) = outbox.own_position(*partition) {
-            if own.is_behind || position.offset < own.position.offset {
-                return;
-            }
-            outbox.own_positions.retain(|own| own.partition != *partition);
         }
         // A connection takes all that it can, so only the first message needs to wake it.
         let was_empty = outbox.queue.is_empty();
         if !outbox.push(queued, is_scarce) {
-            outbox.own_positions.push(OwnPosition {
-                partition: *partition,
-                position: *position,
-                is_behind: true,
-                connected_at: 0,
-            });
+            outbox.own_positions.push(OwnPosition::behind(*partition, *position));
         }
         drop(outbox);
         if was_empty {
+            self.signal.raise(WORK);
+        }
+    }
+
+    /// Leaves a message in the log for which there is no memory now.
+    pub(super) fn fall_behind(&self, partition: PartitionId, position: Position) {
+        let mut outbox = self.outbox.lock();
+        if outbox.joins_feed(partition, position) {
+            outbox.own_positions.push(OwnPosition::behind(partition, position));
             self.signal.raise(WORK);
         }
     }
@@ -298,7 +329,7 @@ impl Subscriber {
             return None;
         };
         outbox.bytes -= queued.entry.size();
-        let place = Some((queued.partition.1, queued.position.offset));
+        let place = Some((queued.partition.1, if queued.early.is_some() { -1 } else { queued.position.offset }));
         Some(outbox.terms(identity, &queued).map(|terms| Delivery {
             entry: queued.entry.clone(),
             terms,

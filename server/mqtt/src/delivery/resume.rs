@@ -5,7 +5,8 @@ use std::sync::Arc;
 use tidemark_client::{Position, admin::OffsetSpec, wire::health::Loss};
 
 use super::{
-    hub::{Feeds, Hub, beginning},
+    ahead::Cursor,
+    hub::{Feeds, Hub, Snapshot, beginning},
     outbox::{OwnPosition, Subscriber, Subscription},
 };
 use crate::{
@@ -74,13 +75,17 @@ impl Hub {
     pub fn resume(
         &self,
         subscriber: &Arc<Subscriber>,
-        subscriptions: Vec<Subscription>,
-        stored: &[(PartitionId, Position)],
+        Snapshot { subscriptions, positions: stored, sent_ahead }: Snapshot,
         ends: &Feeds,
     ) -> Offsets {
         let (mut state, identity) = (self.state.lock(), &subscriber.identity);
         self.register(&mut state, subscriber, &subscriptions, ends);
         let (mut outbox, feeds) = (subscriber.outbox.lock(), state.feeds_of(&identity.patterns(&subscriptions)));
+        let sent_ahead = sent_ahead.filter(|(run, _)| *run == self.run).map(|(_, end)| end).unwrap_or_default();
+        outbox.cursor = Cursor {
+            lacks_from: (!subscriptions.is_empty()).then_some(sent_ahead),
+            connected_at: state.ahead.released,
+        };
         let end_of = |partition: &PartitionId| ends.get(partition).map_or(0, |(_, end)| end.offset);
         for (partition, of_feed) in feeds.iter().copied() {
             let position = stored.iter().find(|(own, _)| *own == partition).map_or(beginning(partition), |own| own.1);

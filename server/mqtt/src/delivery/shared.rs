@@ -92,6 +92,10 @@ fn topics(identity: &Identity, subscription: &Subscription) -> Vec<String> {
 }
 
 impl SharedSubscriptions {
+    pub fn is_empty(&self) -> bool {
+        self.groups.lock().is_empty()
+    }
+
     pub fn new(services: Arc<Services>) -> Self {
         Self { services, groups: Mutex::default() }
     }

@@ -101,12 +101,10 @@ impl DeviceConnection<'_> {
         }
         let name = filter.name(&command.device, &[&command.request_id, &command.name]);
         match self.socket.out.publish(&Outgoing {
-            name: &name,
             id,
             qos,
             properties: [&properties, &[]],
-            payload: &command.payload,
-            ..Outgoing::default()
+            ..Outgoing::plain(&name, &command.payload)
         }) {
             true => self.unconfirmed.push((id, offer, Instant::now() + within)),
             false => offer.reject(),

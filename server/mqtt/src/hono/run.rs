@@ -142,7 +142,7 @@ impl<'a> DeviceConnection<'a> {
             if is_flushed {
                 self.confirm(0, false);
             }
-            let may_read = has_room(self) && self.socket.out.bytes.len() < UNSENT_BYTES_MAX;
+            let may_read = has_room(self) && self.socket.out.unsent_bytes() < UNSENT_BYTES_MAX;
             // Reading comes before sending, so that a device which has left gets no command.
             while may_read
                 && self.socket.complete_len()?.is_none()

@@ -141,7 +141,6 @@ impl DeviceConnection<'_> {
             chosen.map_or_else(|| if message.qos > 0 { message.id.to_string() } else { "-1".to_owned() }, Into::into);
         let name = filter.name(device, &[address.label(), &correlation, &(error.cause as u16).to_string()]);
         let payload = error.to_message(&correlation, self.broker.services.cluster.now_ms());
-        name::text(name.as_bytes()).is_some()
-            && self.socket.out.publish(&Outgoing { name: &name, payload: payload.as_bytes(), ..Outgoing::default() })
+        name::text(name.as_bytes()).is_some() && self.socket.out.publish(&Outgoing::plain(&name, &payload.into()))
     }
 }

@@ -35,8 +35,8 @@ pub(super) const ALIASES: [(&str, &str); 7] = [
 #[rustfmt::skip]
 const KEYS: &[(&str, Effect)] = &[
     ("bind_address clientid_prefixes global_max_connections global_plugin include_dir max_inflight_messages max_keepalive \
-      max_packet_size message_size_limit per_listener_settings persistent_client_expiration plugin_load port \
-      queue_qos0_messages retain_available sys_interval upgrade_outgoing_qos", Applied(Global)),
+      max_packet_size max_queued_bytes max_queued_messages message_size_limit per_listener_settings \
+      persistent_client_expiration plugin_load port queue_qos0_messages retain_available sys_interval upgrade_outgoing_qos", Applied(Global)),
     ("acl_file allow_anonymous allow_zero_length_clientid auto_id_prefix password_file plugin", Applied(Security)),
     ("accept_protocol_versions cafile capath certfile crlfile keyfile listener listener_allow_anonymous \
       listener_auto_id_prefix max_connections max_qos max_topic_alias max_topic_alias_broker mount_point plugin_use protocol \
@@ -55,7 +55,6 @@ const KEYS: &[(&str, Effect)] = &[
         Harmless("the log goes to stderr, and --log chooses its level")),
     ("pid_file", Harmless("the broker stays in the foreground, and writes no such file")),
     ("user", Harmless("the broker keeps the user that has started it, so do not start it as root")),
-    ("max_queued_bytes max_queued_messages", Harmless("messages wait in the log, whose retention is their limit")),
     ("global_max_clients", Harmless("tidemark.mqtt.sessions.bytes.max limits the stored sessions")),
     ("max_inflight_bytes memory_limit packet_buffer_size websockets_headers_size", Harmless("each buffer has a limit of its own")),
     ("set_tcp_nodelay", Harmless("every connection has TCP_NODELAY")),

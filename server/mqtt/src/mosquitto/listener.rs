@@ -258,6 +258,8 @@ fn policy(section: &Section<'_>, files: &mut Files, tls: Option<&ListenerTls>, i
         qos_max: section.number("max_qos", 0..=2).filter(|qos| *qos < 2),
         qos_min: if section.is_set("upgrade_outgoing_qos") { 2 } else { 0 },
         queues_qos0: section.is_set("queue_qos0_messages"),
+        queued_max: ["max_queued_messages", "max_queued_bytes"]
+            .map(|key| section.number(key, -1..=i32::MAX.into()).filter(|max: &usize| *max > 0)),
         refuses_retained: section.flag("retain_available") == Some(false),
         window: window.map(|count| if count == 0 { usize::MAX } else { count }),
         aliases_in_max: section.number("max_topic_alias", 0..=65_535).map(|count: u16| count.min(1024)),

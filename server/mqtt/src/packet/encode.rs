@@ -1,5 +1,8 @@
 //! Writes the packets of a server, within the limits that the client has announced.
 
+use bytes::Bytes;
+use tidemark_server_gateway::SharedValues;
+
 use super::{
     Ack, Version,
     fields::{put_varint, varint_len},
@@ -14,7 +17,6 @@ use crate::{
 const BODY_BYTES_MAX: usize = (1 << 28) - 1;
 
 /// A PUBLISH for one subscriber.
-#[derive(Default)]
 pub(crate) struct Outgoing<'a> {
     pub name: &'a str,
     pub id: u16,
@@ -23,14 +25,23 @@ pub(crate) struct Outgoing<'a> {
     pub is_repeat: bool,
     /// The encoded properties of the message, and those of this delivery.
     pub properties: [&'a [u8]; 2],
-    pub payload: &'a [u8],
+    pub payload: &'a Bytes,
+}
+
+impl<'a> Outgoing<'a> {
+    /// A message at QoS 0 without properties.
+    pub fn plain(name: &'a str, payload: &'a Bytes) -> Self {
+        Self { name, id: 0, qos: 0, retain: false, is_repeat: false, properties: [&[], &[]], payload }
+    }
 }
 
 /// The packets that wait to be sent to one client.
 #[derive(Default)]
 pub(crate) struct Encoder {
+    /// What is sent before `bytes`, in reverse order. A large payload is not copied, because its subscribers share it.
+    pub earlier: Vec<Bytes>,
     pub bytes: Vec<u8>,
-    /// The number of packets in them.
+    /// The number of packets in both.
     pub count: u32,
     pub version: Version,
     pub packet_bytes_max: Option<u32>,
@@ -43,17 +54,30 @@ impl Encoder {
         self.version == Version::V5
     }
 
+    pub fn unsent_bytes(&self) -> usize {
+        self.earlier.iter().map(Bytes::len).sum::<usize>() + self.bytes.len()
+    }
+
     /// Appends a packet, unless it is too large for the client.
     pub(super) fn packet(&mut self, first: u8, header: &[&[u8]], properties: Option<&[&[u8]]>, payload: &[u8]) -> bool {
+        let fits = self.head(first, header, properties, payload.len());
+        if fits {
+            self.bytes.extend_from_slice(payload);
+        }
+        fits
+    }
+
+    /// Like [`Self::packet`], but the caller appends the payload.
+    fn head(&mut self, first: u8, header: &[&[u8]], properties: Option<&[&[u8]]>, payload_bytes: usize) -> bool {
         let total = |parts: &[&[u8]]| parts.iter().map(|part| part.len()).sum::<usize>();
         let properties = properties.filter(|_| self.is_v5());
-        let len = total(header) + properties.map(total).map_or(0, |len| varint_len(len) + len) + payload.len();
+        let len = total(header) + properties.map(total).map_or(0, |len| varint_len(len) + len) + payload_bytes;
         if len > BODY_BYTES_MAX || self.packet_bytes_max.is_some_and(|max| 1 + varint_len(len) + len > max as usize) {
             return false;
         }
         self.count += 1;
         let out = &mut self.bytes;
-        out.reserve(5 + len);
+        out.reserve(5 + len - if SharedValues::covers(payload_bytes) { payload_bytes } else { 0 });
         out.push(first);
         put_varint(out, len);
         header.iter().for_each(|part| out.extend_from_slice(part));
@@ -61,7 +85,6 @@ impl Encoder {
             put_varint(out, total(parts));
             parts.iter().for_each(|part| out.extend_from_slice(part));
         }
-        out.extend_from_slice(payload);
         true
     }
 
@@ -103,7 +126,14 @@ impl Encoder {
         let (first, id) = (0x30 | u8::from(is_repeat) << 3 | qos << 1 | u8::from(retain), id.to_be_bytes());
         let header: [&[u8]; 3] =
             [&(name.len() as u16).to_be_bytes(), name.as_bytes(), if qos > 0 { &id[..] } else { &[] }];
-        self.packet(first, &header, Some(properties), payload)
+        if !SharedValues::covers(payload.len()) {
+            return self.packet(first, &header, Some(properties), payload);
+        }
+        let fits = self.head(first, &header, Some(properties), payload.len());
+        if fits {
+            self.earlier.splice(..0, [payload.clone(), std::mem::take(&mut self.bytes).into()]);
+        }
+        fits
     }
 
     /// Only MQTT 5 can carry a refusal.

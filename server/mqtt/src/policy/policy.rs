@@ -36,6 +36,8 @@ pub struct Policy {
     pub(crate) queues_qos0: bool,
     /// The same for retained messages alone, without which the two ends of a bridge would keep different values.
     pub(crate) queues_retained: bool,
+    /// The messages from its absence that a session gets, and the bytes of their payloads.
+    pub(crate) queued_max: [Option<usize>; 2],
     pub(crate) refuses_retained: bool,
     /// The messages in flight to a client that cannot name a limit.
     pub(crate) window: Option<usize>,

@@ -27,6 +27,7 @@ use crate::{
     message::Message,
     refusal::{Reason, Refusal, Result},
     services::PATIENCE,
+    table::Urgency,
 };
 
 /// The size from which a batch takes no more rows.
@@ -196,6 +197,12 @@ impl Retained {
     }
 
     async fn propose(&self, partition: PartitionId, expected: Option<Window>, changes: RowChanges) -> bool {
+        if self.table.is_ahead() {
+            // Rounds take turns, and whoever needs the commit asks for it.
+            let mut changes = Some(changes);
+            self.table.assume(&mut |_| changes.take().unwrap_or_default());
+            return self.table.save(Urgency::Late).await.is_ok();
+        }
         let (committed, result) = oneshot::channel();
         self.proposals.send(Proposal { partition, expected, changes, committed }).await.is_ok()
             && result.await == Ok(true)

@@ -4,10 +4,13 @@
 //! `retained` holds in memory.
 
 mod collector;
+mod early;
 mod marker;
+mod placement;
 #[allow(clippy::module_inception, reason = "the main type of a module is in the file with its name")]
 mod retained;
 mod window;
 
 pub(crate) use marker::HEADER as PROOF_HEADER;
-pub(crate) use retained::{Admission, Retained, decode};
+pub(crate) use placement::Placement;
+pub(crate) use retained::{Admission, Retained, decode, key};

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use tidemark_client::{Header, Rows, wire::own_topics::MQTT_RETAINED};
+use tidemark_client::{Header, Rows, admin::OffsetSpec, wire::own_topics::MQTT_RETAINED};
 use tidemark_record::{FieldReader, fields::FieldWriter};
 use tidemark_server_gateway::StateTable;
 use tidemark_system::Mutex;
@@ -15,16 +15,20 @@ use tokio::{
 
 use super::{
     collector::{Need, Proposal, Round},
+    early::EarlyRows,
     marker::{Marker, SECRET_KEY},
+    placement::Placement,
     window::{self, Window},
 };
 use crate::{
     former_rules::{Offsets, PartitionId},
+    full::Fullness,
     identity::Identity,
     message::Message,
     name,
     refusal::{Reason, Result},
     services::Services,
+    table::{Table, Urgency},
 };
 
 const TOPIC: &str = MQTT_RETAINED.name;
@@ -38,11 +42,15 @@ const PURGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a new subscription waits for earlier retained messages, some of which may be stuck.
 const ADMITTED_WAIT: Duration = Duration::from_millis(500);
+/// How long a subscription waits for the latest retained messages while a write hangs.
+const READ_WAIT: Duration = Duration::from_millis(200);
 const PROPOSALS_MAX: usize = 256;
 
 pub(crate) struct Retained {
     pub(super) services: Arc<Services>,
-    pub table: StateTable,
+    pub table: Arc<Table>,
+    pub(super) early: Mutex<EarlyRows>,
+    fullness: Fullness,
     next_purge: Mutex<Instant>,
     pub(super) rounds: Mutex<BTreeMap<PartitionId, Round>>,
     pub(super) proposals: mpsc::Sender<Proposal>,
@@ -62,8 +70,7 @@ struct Admitted {
 pub(crate) struct Admission {
     retained: Arc<Retained>,
     number: u64,
-    /// The message's partition, and where its window ended before the message was written.
-    place: Option<(String, PartitionId, i64)>,
+    place: Option<Placement>,
 }
 
 impl Admission {
@@ -76,25 +83,20 @@ impl Admission {
         partition: PartitionId,
     ) -> Result<Header> {
         let retained = &self.retained;
-        let marker = retained.marker(partition).await?;
+        retained.marker(partition).await?;
         let growth = retained.make_room(identity, message).await?;
         retained.admitted.send_if_modified(|admitted| {
             admitted.growths.insert(self.number, growth);
             admitted.bytes += growth;
             false
         });
-        retained.meet(topic, partition, Need::Open).await?;
-        let end = Window::of(&retained.table.rows(), partition).map_or(0, |window| window.offsets.end);
-        self.place = Some((topic.to_owned(), partition, end));
-        Ok(marker.header(identity.scope(), message))
+        Ok(self.place.insert(retained.open(topic, partition).await?).header(identity.scope(), message))
     }
 
     /// Resolves when the table has the message, or a later one. Without an offset, that is some time after the record.
     pub async fn complete(self, offset: Option<i64>) -> Result {
-        let Some(((topic, partition, end), offset)) = self.place.as_ref().zip(offset) else { return Ok(()) };
-        self.retained
-            .meet(topic, *partition, if offset < *end { Need::Rewind(offset) } else { Need::Message(offset) })
-            .await
+        let Some((place, offset)) = self.place.as_ref().zip(offset) else { return Ok(()) };
+        place.complete(offset).await
     }
 }
 
@@ -106,7 +108,7 @@ impl Drop for Admission {
     }
 }
 
-pub(super) fn key(scope: &str, name: &str) -> String {
+pub(crate) fn key(scope: &str, name: &str) -> String {
     [if scope.is_empty() { "" } else { OF_TENANT }, scope, name].concat()
 }
 
@@ -126,16 +128,24 @@ impl Retained {
     pub fn start(services: Arc<Services>) -> Arc<Self> {
         let size = services.cluster.broker.metric("tidemark_mqtt_retained_bytes", "the size of all retained messages");
         let table = StateTable::start(services.cluster.clone(), TOPIC, size, Box::new(|_, _, _| {}));
-        let ((proposals, proposed), (rounds, admitted)) = (mpsc::channel(PROPOSALS_MAX), Default::default());
-        let retained =
-            Arc::new(Self { services, table, next_purge: Mutex::new(Instant::now()), rounds, proposals, admitted });
+        // A window must not move before the table has the messages that it has passed.
+        let table =
+            Table::start(services.clone(), table, "the retained messages", |key, _| key.starts_with(window::PREFIX));
+        let ((proposals, proposed), next_purge) = (mpsc::channel(PROPOSALS_MAX), Mutex::new(Instant::now()));
+        let (early, fullness, rounds, admitted) = Default::default();
+        let retained = Arc::new(Self { services, table, early, fullness, next_purge, rounds, proposals, admitted });
         retained.services.cluster.spawn(Box::pin(retained.clone().commit_proposals(proposed)));
         retained.services.cluster.spawn(Box::pin(retained.clone().close_idle_windows()));
         retained
     }
 
     pub fn get(&self, identity: &Identity, name: &str) -> Option<Message> {
-        decode(self.table.rows().get(&key(identity.scope(), name))?)
+        decode(&self.row(&key(identity.scope(), name))?)
+    }
+
+    fn row(&self, key: &str) -> Option<Bytes> {
+        let rows = self.table.rows();
+        self.early.lock().rows.get(key).map_or_else(|| rows.get(key).cloned(), |(_, row)| row.clone())
     }
 
     /// Looks for the next match behind the name in `cursor`, and moves the cursor, which becomes `None` at the end.
@@ -147,13 +157,21 @@ impl Retained {
         } else {
             Bound::Excluded(key(identity.scope(), &last))
         };
-        let candidates = rows
-            .range((from, Bound::Unbounded))
-            .map_while(|(key, row)| Some((key.strip_prefix(&scope).filter(|name| name.starts_with(prefix))?, row)));
-        let (_, (name, row)) =
-            candidates.enumerate().find(|(count, (name, _))| *count == STEP_ROWS || name::matches(filter, name))?;
-        *cursor = Some(name.to_owned());
-        decode(row).filter(|_| name::matches(filter, name) && !name::is_reserved(name))
+        let early = self.early.lock();
+        let range = (from, Bound::Unbounded);
+        let next = |rows: &mut dyn Iterator<Item = (&String, Option<&Bytes>)>| {
+            let candidates = rows
+                .map_while(|(key, row)| Some((key.strip_prefix(&scope).filter(|name| name.starts_with(prefix))?, row)));
+            let found =
+                candidates.enumerate().find(|(count, (name, _))| *count == STEP_ROWS || name::matches(filter, name));
+            found.map(|(_, (name, row))| (name.to_owned(), row.cloned()))
+        };
+        let ahead = next(&mut early.rows.range(range.clone()).map(|(key, (_, row))| (key, row.as_ref())));
+        let stored = next(&mut rows.range(range).map(|(key, row)| (key, Some(row))));
+        // Of two rows with the same name, the first counts.
+        let (name, row) = ahead.into_iter().chain(stored).min_by(|one, other| one.0.cmp(&other.0))?;
+        let name = cursor.insert(name);
+        decode(&row?).filter(|_| name::matches(filter, name) && !name::is_reserved(name))
     }
 
     /// Returns the number of retained messages, without those of tenants.
@@ -161,9 +179,13 @@ impl Retained {
         self.table.rows().range(" ".to_owned()..).count()
     }
 
-    /// Returns the offset from which a partition may have retained messages that the stored table lacks.
-    pub fn first_unstored_offset(&self, partition: PartitionId) -> i64 {
-        Window::of(&self.table.rows(), partition).map_or(i64::MAX, |window| window.offsets.end)
+    pub fn describe_fullness(&self) -> Option<String> {
+        self.fullness.describe(
+            &self.table,
+            ("tidemark.mqtt.retained.bytes.max", self.services.config.retained_bytes_max),
+            "MQTT refuses new retained messages",
+            "delete some by retaining an empty message",
+        )
     }
 
     /// Takes note that a retained message has arrived.
@@ -191,10 +213,32 @@ impl Retained {
         let needs = open
             .iter()
             .filter_map(|one| Some(self.meet(&one.topic, one.partition, Need::Below(*ends.get(&one.partition)?))));
-        try_join_all(needs.collect::<Vec<_>>()).await.map(drop)
+        let mut met = try_join_all(needs.collect::<Vec<_>>());
+        loop {
+            match timeout(READ_WAIT, &mut met).await {
+                Ok(met) => return met.map(drop),
+                // The log cannot be read, so the table has the latest that can be known.
+                Err(_) if self.services.cluster.broker.has_hanging_write() => return Ok(()),
+                Err(_) => {}
+            }
+        }
     }
 
-    async fn marker(&self, (topic_id, _): PartitionId) -> Result<Marker> {
+    /// Like [`Self::include`], for all that is committed now. After a crash, the table lacks the last minutes.
+    pub async fn catch_up(self: &Arc<Self>) -> Result {
+        self.table.refresh().await?;
+        let open = Window::all(&self.table.rows());
+        let asked: Vec<_> = open.iter().map(|one| (one.topic.as_str(), one.partition.1, OffsetSpec::Latest)).collect();
+        if asked.is_empty() {
+            return Ok(());
+        }
+        // The window of a topic that is deleted or has no leader must not hold up the others.
+        let listed = timeout(ADMITTED_WAIT, self.services.cluster.client.admin().list_offsets(&asked)).await;
+        let ends = open.iter().zip(listed.unwrap_or_default());
+        self.include(&ends.filter_map(|(one, (.., end))| Some((one.partition, end.ok()?.offset?))).collect()).await
+    }
+
+    pub(super) async fn marker(&self, (topic_id, _): PartitionId) -> Result<Marker> {
         let find = || Marker::of(&self.table.rows(), topic_id);
         if let Some(marker) = find() {
             return Ok(marker);
@@ -206,24 +250,27 @@ impl Retained {
                 (!rows.contains_key(SECRET_KEY)).then(|| (SECRET_KEY.to_owned(), Some(secret.clone().into()))),
             )
         };
-        self.table.create().await?;
-        self.table.update(&mut decide).await?;
+        // The first window takes the row along.
+        self.table.change(&mut decide, Urgency::Late).await?;
         find().ok_or(Reason::Unavailable.because("the retained messages were deleted"))
     }
 
-    /// Returns the bytes by which a message makes the table grow.
-    async fn make_room(&self, identity: &Identity, message: &Message) -> Result<usize> {
+    /// Returns the bytes by which a message makes the table grow, if there is room for them.
+    pub fn growth_if_fitting(&self, identity: &Identity, message: &Message) -> Option<usize> {
         let (name, len) = (key(identity.scope(), &message.content.name), encode(message).map_or(0, |row| row.len()));
-        let fitting = || {
-            let growth = len.saturating_sub(self.table.rows().get(&name).map_or(0, Bytes::len));
-            let more = growth + self.admitted.borrow().bytes;
-            (growth == 0 || identity.has_space(&self.table, OF_TENANT, self.services.config.retained_bytes_max, more))
-                .then_some(growth)
-        };
+        let growth = len.saturating_sub(self.row(&name).map_or(0, |row| row.len()));
+        let more = growth + self.admitted.borrow().bytes + self.early.lock().bytes;
+        (growth == 0 || identity.has_space(&self.table, OF_TENANT, self.services.config.retained_bytes_max, more))
+            .then_some(growth)
+    }
+
+    /// Like [`Self::growth_if_fitting`], after expired messages have made room.
+    async fn make_room(&self, identity: &Identity, message: &Message) -> Result<usize> {
+        let fitting = || self.growth_if_fitting(identity, message);
         if let Some(growth) = fitting() {
             return Ok(growth);
         }
-        if len >= self.services.config.retained_bytes_max {
+        if encode(message).map_or(0, |row| row.len()) >= self.services.config.retained_bytes_max {
             return Err(Reason::QuotaExceeded
                 .because("the message is larger than tidemark.mqtt.retained.bytes.max")
                 .into_final());
@@ -232,10 +279,9 @@ impl Retained {
         let mut admitted = self.admitted.subscribe();
         let _ = timeout(ADMITTED_WAIT, admitted.wait_for(|admitted| admitted.bytes == 0)).await;
         self.remove_expired().await?;
-        fitting().ok_or(
-            Reason::QuotaExceeded
-                .because("the retained messages have reached tidemark.mqtt.retained.bytes.max; delete some"),
-        )
+        let full = Reason::QuotaExceeded
+            .because("the retained messages have reached tidemark.mqtt.retained.bytes.max; delete some");
+        fitting().ok_or(full).inspect_err(|_| self.fullness.note_refusal(&self.table))
     }
 
     async fn remove_expired(&self) -> Result {
@@ -257,6 +303,6 @@ impl Retained {
             }
             found
         };
-        Ok(self.table.update(&mut expired).await?)
+        self.table.change(&mut expired, Urgency::Soon).await
     }
 }

@@ -14,8 +14,9 @@ use crate::former_rules::PartitionId;
 pub(super) const PREFIX: &str = "\u{1}window/";
 /// No message's row begins with this byte.
 pub(super) const VERSION: u8 = 0x80;
-/// A publisher renews a window that was not used for this long. After twice the time, any broker may close it.
-const FRESH_MS: u64 = 2000;
+/// A publisher renews a window that was not used for this long. After twice the time, any broker may close it. It must
+/// be longer than a commit on a slow disk takes.
+const FRESH_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Window {
@@ -57,7 +58,7 @@ impl Window {
         out.finish().into()
     }
 
-    fn decode(row: &[u8]) -> Option<Self> {
+    pub fn decode(row: &[u8]) -> Option<Self> {
         let mut fields = FieldReader::new(row.strip_prefix(&[VERSION])?);
         Some(Self {
             topic: fields.text()?,

@@ -24,6 +24,7 @@ use crate::{
     former_rules::{FormerRules, Offsets, RuleChange},
     refusal::Result,
     rules::Rules,
+    table::Urgency,
 };
 
 const BROKER: &str = "b/";
@@ -134,7 +135,7 @@ impl SessionStore {
             changes.push((own_key.clone(), Some(own_row.clone())));
             changes
         };
-        Ok(self.table.update(&mut decide).await?)
+        self.table.change(&mut decide, Urgency::Patient).await
     }
 
     /// Ends the changes that wait only for brokers which have been removed, and deletes the oldest ones.

@@ -9,7 +9,7 @@ use tidemark_record::{FieldReader, fields::FieldWriter};
 use crate::{
     delivery::{Source, Subscription, Terms},
     former_rules::PartitionId,
-    message::Message,
+    message::{Message, RunId, Serial},
     packet::Options,
 };
 
@@ -40,6 +40,8 @@ pub(crate) struct Session {
     pub subscriptions: Vec<Subscription>,
     pub positions: Vec<(PartitionId, Position)>,
     pub flights: Vec<Flight>,
+    /// The first message ahead of the log that it has not been sent. Older releases ignore this last field.
+    pub sent_ahead: Option<(RunId, Serial)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,6 +113,10 @@ impl Session {
             out.int(position.leader_epoch.unwrap_or(-1));
         });
         out.list(&self.flights, write_flight);
+        if let Some((run, end)) = self.sent_ahead {
+            out.uint(run);
+            out.long(end.0 as i64);
+        }
         out.finish().into()
     }
 
@@ -139,6 +145,7 @@ impl Session {
             ))
         })?;
         session.flights = fields.list(7, read_flight)?;
+        session.sent_ahead = fields.uint().zip(fields.long().map(|end| Serial(end as u64)));
         Some(session)
     }
 }

@@ -3,6 +3,8 @@
 //! A session has a row for its state, and one for its owner while it is connected. The records of both carry numbered
 //! stamps with one id. A broker claims the session by writing the owner's row with a higher epoch, after which the
 //! partition's leader refuses the records of all earlier owners. The state that the broker reads next is therefore final.
+//!
+//! A single broker needs no stamps, because its connections take turns.
 
 pub(super) mod claim;
 
@@ -25,10 +27,12 @@ use tokio::{
 use self::claim::Claim;
 use super::{Lifetime, Session, rule_changes, state::VERSION, wills::RetainedWills};
 use crate::{
+    full::Fullness,
     identity::{DEVICE, Identity},
     refusal::{Reason, Result},
     services::Services,
     signal::{OWNER_CHANGED, Signal, TAKEN_OVER},
+    table::Table,
 };
 
 const TOPIC: &str = MQTT_SESSIONS.name;
@@ -50,7 +54,8 @@ const CLAIM_VOUCHES_FOR: Duration = Duration::from_secs(1);
 
 pub(crate) struct SessionStore {
     pub(super) services: Arc<Services>,
-    pub table: StateTable,
+    pub table: Arc<Table>,
+    fullness: Fullness,
     local: Arc<Local>,
     pub(super) recorded_rules: sync::Mutex<Option<Arc<crate::Rules>>>,
 }
@@ -151,14 +156,19 @@ impl SessionStore {
                 rule_changes::observe(&of_rules.former_rules, key, new);
             }),
         );
-        let store = Arc::new(Self { services, table, local, recorded_rules: Default::default() });
+        // A session whose end is not stored must keep its owner, by which it is found after a restart.
+        let table = Table::start(services.clone(), table, "the sessions of MQTT", |key, row| {
+            key.starts_with(OWNER) && row.is_none()
+        });
+        let (fullness, recorded_rules) = Default::default();
+        let store = Arc::new(Self { services, table, fullness, local, recorded_rules });
         store.services.cluster.broker.add_health_source(Arc::downgrade(&store) as _);
         store
     }
 
     /// Whether any session was ever stored.
     pub(super) fn exists(&self) -> bool {
-        self.services.cluster.broker.topic(TOPIC).is_some()
+        self.table.assumed_version() > 0 || self.services.cluster.broker.topic(TOPIC).is_some()
     }
 
     /// Signals the sessions in use whose keys have a prefix. Returns false if there is none.
@@ -331,7 +341,18 @@ impl SessionStore {
 
     pub fn check_space(&self, identity: &Identity) -> Result {
         let has_space = identity.has_space(&self.table, STATE, self.services.config.sessions_bytes_max, 0);
-        Reason::QuotaExceeded.unless(has_space, "the stored sessions have reached tidemark.mqtt.sessions.bytes.max")
+        let checked = Reason::QuotaExceeded
+            .unless(has_space, "the stored sessions have reached tidemark.mqtt.sessions.bytes.max");
+        checked.inspect_err(|_| self.fullness.note_refusal(&self.table))
+    }
+
+    pub fn describe_fullness(&self) -> Option<String> {
+        self.fullness.describe(
+            &self.table,
+            ("tidemark.mqtt.sessions.bytes.max", self.services.config.sessions_bytes_max),
+            "MQTT refuses new sessions, wills and the subscriptions of persistent sessions",
+            "end abandoned sessions with `tidemark mqtt delete`",
+        )
     }
 
     /// Whether any stored session has this shared subscription.

@@ -41,7 +41,7 @@ pub(crate) async fn describe_site(broker: &Broker) -> Result<Value> {
 /// Returns a topic's next retained messages behind a name, and nothing at the end.
 pub(crate) async fn retained_page(broker: &Broker, topic: &str, behind: String) -> Result<Bytes> {
     Reason::NotAuthorized.unless(broker.services.cluster.broker.goes_to_core(topic), "the topic stays at its site")?;
-    broker.retained.table.refresh().await?;
+    broker.retained.catch_up().await?;
     let identity = Identity::of_broker(broker.services.clone(), "", Policy::default());
     let (mut cursor, mut page, mut bytes) = (Some(behind), FieldWriter::default(), 0);
     while cursor.is_some() && bytes < PAGE_BYTES {

@@ -241,7 +241,7 @@ impl Survey<'_> {
 
     async fn copy_retained(&self, edge: &Admin, site: &str, topic: &str) -> Result {
         let (retained, mut behind) = (&self.sites.broker.retained, String::new());
-        retained.table.refresh().await?;
+        retained.catch_up().await?;
         loop {
             let (page, mut items) =
                 (edge.manage_mqtt(None, &ManageMqttRequest::new(RETAINED, topic, &behind)).await?, Vec::new());

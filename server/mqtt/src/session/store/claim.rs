@@ -19,6 +19,7 @@ use crate::{
     refusal::{Reason, Refusal, Result},
     session::{FencedWrites, Session, state::VERSION},
     signal::{OWNER_CHANGED, STOPPING, Signal, TAKEN_OVER},
+    table::Urgency,
 };
 
 /// A claim that yields first waits this long, because the previous connection may be ending.
@@ -50,13 +51,15 @@ pub(crate) struct Claim {
     pub signal: Arc<Signal>,
     pub(super) epoch: Option<i64>,
     next_number: i64,
+    /// What the next write needs, if the holder has said so.
+    urgency: Option<Urgency>,
     fenced: Option<Arc<FencedWrites>>,
     _turn: OwnedMutexGuard<()>,
 }
 
 impl Claim {
     pub(super) fn new(store: Arc<SessionStore>, key: Arc<str>, signal: Arc<Signal>, turn: OwnedMutexGuard<()>) -> Self {
-        Self { store, key, signal, epoch: None, next_number: 0, fenced: None, _turn: turn }
+        Self { store, key, signal, epoch: None, next_number: 0, urgency: None, fenced: None, _turn: turn }
     }
 
     /// Returns the principal and the client id.
@@ -162,7 +165,9 @@ impl Claim {
     }
 
     async fn raise_epoch(&mut self, rival: RivalNow<'_>) -> Result<i64> {
-        self.store.table.create().await?;
+        if !self.store.table.is_ahead() {
+            self.store.table.create().await?;
+        }
         self.store.record_rules().await?;
         let mut epoch = self.last_epoch().unwrap_or(0).max(self.store.epoch_min()).saturating_add(1);
         // The leader also remembers the epochs of deleted sessions, and the time is usually above them. Brokers that yield
@@ -195,12 +200,30 @@ impl Claim {
             [&[VERSION][..], &epoch.to_be_bytes(), &self.store.services.cluster.broker.id().to_be_bytes()].concat();
         self.next_number = 0;
         self.signal.epoch.store(epoch, Ordering::Relaxed);
+        if self.store.table.is_ahead() {
+            // The write of the session follows, and takes this row along.
+            self.assume(&[(OWNER, Some(row.into()))]);
+            self.epoch = Some(epoch);
+            return self.store.table.save(Urgency::Late).await.map(|()| Verdict::Duplicate(None));
+        }
         let verdict = self.append(epoch, vec![(OWNER, Some(row.into()))]).await?;
         if matches!(verdict, Verdict::Written(_) | Verdict::Duplicate(Some(_))) {
             self.epoch = Some(epoch);
             self.store.table.refresh().await?;
         }
         Ok(verdict)
+    }
+
+    fn assume(&mut self, rows: &[(&str, Option<Bytes>)]) {
+        self.next_number += rows.len() as i64;
+        self.store
+            .table
+            .assume(&mut |_| rows.iter().map(|(kind, row)| ([kind, &*self.key].concat(), row.clone())).collect());
+    }
+
+    /// Says what the next write needs. The highest demand holds, and without one the write is patient.
+    pub fn demand(&mut self, urgency: Urgency) {
+        self.urgency = self.urgency.max(Some(urgency));
     }
 
     async fn append(&mut self, epoch: i64, rows: Vec<(&str, Option<Bytes>)>) -> Result<Verdict> {
@@ -221,6 +244,11 @@ impl Claim {
         }
         let mut rows = vec![(STATE, session.map(|session| session.encode(epoch)))];
         rows.extend(releases.then_some((OWNER, None)));
+        if self.store.table.is_ahead() {
+            self.assume(&rows);
+            // A demand stays until it is met.
+            return self.store.table.save(self.urgency.unwrap_or_default()).await.map(|()| self.urgency = None);
+        }
         match self.append(epoch, rows).await? {
             Verdict::Written(_) | Verdict::Duplicate(_) => Ok(()),
             Verdict::StaleEpoch(_) => Err(TAKEN_OVER_ELSEWHERE),
