@@ -3,7 +3,9 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use tidemark_client::{Client, Isolation, ReadError, Stored, admin::BatchDigest, cluster::TopicMetadata};
+use tidemark_client::{
+    Client, Isolation, ReadError, Stored, admin::BatchDigest, cluster::TopicMetadata, wire::batch_digest::THINNED_END,
+};
 use tidemark_record::batch::BatchHeader;
 
 use crate::lookup::{fetch_at, readable_offsets};
@@ -33,6 +35,11 @@ impl<'a> LogView<'a> {
 
     pub async fn digest(self, offsets: Range<i64>) -> Result<BatchDigest, ReadError> {
         self.client.digest_shifted_batches(self.topic, self.partition, offsets, self.shift).await
+    }
+
+    /// Returns the offset below which a full disk may have removed single records.
+    pub async fn thinned_end(self) -> Result<i64, ReadError> {
+        Ok(self.shifted(0).digest(THINNED_END).await?.next_offset - self.shift)
     }
 
     /// Fetches the batch at or after an offset, and further ones up to `bytes_max`.

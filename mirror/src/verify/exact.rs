@@ -134,10 +134,18 @@ impl Comparison<'_> {
         Err(VerifyError::Moving { topic: self.pair.source.topic.name.clone(), partition: self.map.partition })
     }
 
-    /// Compares offsets of the copy whose records the source has at offsets that are lower by `shift`.
-    async fn compare(&self, offsets: &Range<i64>, shift: i64) -> Result<Finding, ReadError> {
+    /// Compares offsets of the copy whose records the source has at offsets that are lower by `shift`. It takes those
+    /// out of `offsets` among which the source has deleted records on a full disk.
+    async fn compare(&self, offsets: &mut Range<i64>, shift: i64) -> Result<Finding, ReadError> {
         let pair = PartitionPair { copy: self.pair.copy.shifted(shift), ..self.pair };
-        Ok(pair.compare(offsets.start - shift..offsets.end - shift).await?.map(|(offset, what)| (offset + shift, what)))
+        while let Some((offset, what)) = pair.compare(offsets.start - shift..offsets.end - shift).await? {
+            let thinned_end = if pair.is_compacted { -1 } else { pair.source.thinned_end().await? };
+            if offset >= thinned_end || thinned_end + shift <= offsets.start {
+                return Ok(Some((offset + shift, what)));
+            }
+            offsets.start = offsets.end.min(thinned_end + shift);
+        }
+        Ok(None)
     }
 
     /// Returns the offsets of the source after its last break.
@@ -163,7 +171,7 @@ impl Comparison<'_> {
             // An older image can have records that were lost in a gap.
             common.start =
                 self.gaps.iter().filter(|gap| gap.from < common.end).fold(common.start, |start, gap| start.max(gap.to));
-            if let finding @ Some(_) = self.compare(&common, span.shift()).await? {
+            if let finding @ Some(_) = self.compare(&mut common, span.shift()).await? {
                 return Ok(finding);
             } else if !common.is_empty() {
                 verified.add_one_sided(name, partition, from..common.start, Cause::BeforeBreak);
@@ -192,7 +200,9 @@ impl Comparison<'_> {
             let what = "the copy has an open transaction that the source has ended";
             open = (stable_end < earlier.end && copy.end >= source.end).then(|| (stable_end, what.to_owned()));
         }
-        let findings = [self.compare(&common, self.map.shift()).await?, open, self.find_excess(&source, &copy).await?];
+        let common_start = common.start;
+        let findings =
+            [self.compare(&mut common, self.map.shift()).await?, open, self.find_excess(&source, &copy).await?];
         let deleted_end = copy.start.min(source.end);
         let deleted = self.first_source_record(source.start..deleted_end).await?;
         let before_break = self.compare_earlier(copy.start, verified).await?;
@@ -211,7 +221,8 @@ impl Comparison<'_> {
             at_source(deleted.unwrap_or(deleted_end)..deleted_end),
             Cause::DeletedAtTarget,
         );
-        let (mut from, to) = (copy.start.max(self.map.copy_offset), source.start.min(self.fork.unwrap_or(copy.end)));
+        let whole_from = if common.start > common_start { common.start } else { source.start };
+        let (mut from, to) = (copy.start.max(self.map.copy_offset), whole_from.min(self.fork.unwrap_or(copy.end)));
         for gap in &self.gaps {
             verified.add_one_sided(name, partition, from..gap.from.min(to), Cause::DeletedAtSource);
             from = from.max(gap.to);

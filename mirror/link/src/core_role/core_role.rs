@@ -7,6 +7,7 @@ use tidemark_client::{
     wire::{edge::CORE_TOPIC, own_topics::EDGES},
 };
 use tidemark_system::Mutex;
+use tidemark_system::memory::{self, Pool};
 use tokio::{sync::Notify, time::timeout};
 
 use super::{
@@ -24,8 +25,6 @@ use crate::{
     site::{Readiness, Site},
 };
 
-/// The limit on the bytes that all edges have sent to this broker and that nobody has read yet.
-const UNREAD_BYTES_MAX: usize = 256 << 20;
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a shutdown waits until it is stored that the edges are gone.
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
@@ -55,7 +54,7 @@ impl Core {
         let [registry, presences] =
             [0, 1].map(|partition| CompactedTable::new(site.client.clone(), CORE_TOPIC, partition));
         let (unstored, has_unstored, sessions, loads, knocks, parsed, fenced) = Default::default();
-        let (readiness, budget) = (Readiness::new(), UnreadBudget::new(UNREAD_BYTES_MAX));
+        let (readiness, budget) = (Readiness::new(), UnreadBudget::new(memory::share(Pool::Edges)));
         Arc::new(Self {
             site,
             readiness,
