@@ -217,9 +217,13 @@ groups:
           runbook: docs/alerts.md#tidemarkedgelaggrowing
 
       - alert: TidemarkEdgeDiskLow
-        expr: min by (job, edge) (tidemark_edge_disk_usable_bytes) < 500e6
+        # A small disk that gives up history stays at the same level.
+        expr: >-
+          min by (job, edge) (tidemark_edge_disk_usable_bytes) < 8e6
+          or (min by (job, edge) (tidemark_edge_disk_usable_bytes) < 500e6
+          and min by (job, edge) (predict_linear(tidemark_edge_disk_usable_bytes[1d], 7 * 86400)) < 0)
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'The edge {{ $labels.edge }} has less than 500 MB of free disk.'
+          summary: 'The edge {{ $labels.edge }} has a full disk, or will have within a week.'
           runbook: docs/alerts.md#tidemarkedgedisklow

@@ -6,7 +6,7 @@ import { href } from '../lib/view.js';
 import { badge } from '../lib/widgets.js';
 
 /** @import {Int} from '../lib/json.js' */
-/** @typedef {{lag_up: Int, lag_down: Int, topics_up: Int, topics_down: Int, free_bytes: ?Int, problems: string[]}} Health */
+/** @typedef {{lag_up: Int, lag_down: Int, topics_up: Int, topics_down: Int, free_bytes: ?Int, disk_full_in_days?: Int, problems: string[]}} Health */
 /**
  * @typedef {{name: string, state: 'online' | 'offline' | 'invited' | 'expired' | 'revoked', last_seen_ms: ?number,
  *   version: ?string, clock_skew_ms: ?number, health: ?Health, warnings: string[]}} Edge

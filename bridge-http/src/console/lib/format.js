@@ -32,6 +32,15 @@ export function bytes(amount) {
   return `${SHORT.format(Number(amount) / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB'][power]}`;
 }
 
+/**
+ * Returns what follows the free space of a disk that fills up.
+ * @param {Amount} days
+ */
+export function fullIn(days) {
+  if (days === null || days === undefined) return '';
+  return `, full in ${Number(days) ? counted(Number(days), 'day') : 'less than a day'}`;
+}
+
 /** @param {import('./json.js').Int} ms */
 export const time = (ms) =>
   Number(ms) < 0 ? UNKNOWN : (new Date(Number(ms)).toJSON()?.replace('T', ' ').slice(0, -1) ?? String(ms));

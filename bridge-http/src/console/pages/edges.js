@@ -4,7 +4,7 @@ import { currentHealth, toneOf } from '../charts/sites.js';
 import { path, request } from '../lib/api.js';
 import { ask, copyable, tell } from '../lib/dialog.js';
 import { h, update } from '../lib/dom.js';
-import { UNKNOWN, ago, bytes, count, duration, sentence, time } from '../lib/format.js';
+import { UNKNOWN, ago, bytes, count, duration, fullIn, sentence, time } from '../lib/format.js';
 import { List } from '../lib/table.js';
 import { href } from '../lib/view.js';
 import {
@@ -189,7 +189,7 @@ export function edgesPage(view) {
       {
         title: 'Free disk',
         kind: 'number wide-only',
-        cell: ({ health }) => bytes(health?.free_bytes),
+        cell: ({ health }) => `${bytes(health?.free_bytes)}${fullIn(health?.disk_full_in_days)}`,
         order: ({ health }) => Number(health?.free_bytes ?? 0),
       },
       {

@@ -6,13 +6,13 @@ import { siteMap } from '../charts/sites.js';
 import { DIRECTIONS, byteRate, measure, traffic } from '../charts/traffic.js';
 import { nullFor } from '../lib/api.js';
 import { h } from '../lib/dom.js';
-import { UNKNOWN, bytes, count, counted, decimal, sentence, sum } from '../lib/format.js';
+import { UNKNOWN, bytes, count, counted, decimal, fullIn, sentence, sum } from '../lib/format.js';
 import { table } from '../lib/table.js';
 import { href } from '../lib/view.js';
 import { badge, card, empty, figures, heading, link, notice } from '../lib/widgets.js';
 import { uplinkCard } from './edges.js';
 
-/** @typedef {{log_bytes: number, free_bytes: number, total_bytes: number}} Disk */
+/** @typedef {{log_bytes: number, free_bytes: number, total_bytes: number, full_in_days: ?number}} Disk */
 /**
  * @typedef {{broker: number, address: string, rack: ?string, state: string, metadata: ?string, leads: number, holds: number,
  *   drained: boolean, version: ?string, disk: ?Disk, traffic: ?import('../charts/traffic.js').Counters}} Broker
@@ -35,7 +35,7 @@ function diskCell({ disk }) {
     optimum: 0,
     'aria-label': 'Used',
   });
-  return [used, `${bytes(disk.free_bytes)} free`];
+  return [used, `${bytes(disk.free_bytes)} free${fullIn(disk.full_in_days)}`];
 }
 
 /** @type {import('../lib/table.js').Column<Broker>[]} */
