@@ -45,6 +45,10 @@ simulate seeds="40" from="0":
 simulate-lasting seeds="40" from="0":
     SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- lasting
 
+# Simulate a single broker whose small disk is full, slow or stalled
+simulate-small seeds="40" from="0":
+    SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- small
+
 # Simulate sites that are replaced, rolled back and restored
 simulate-fleet seeds="40" from="0":
     SEEDS={{seeds}} SEEDS_FROM={{from}} cargo test --workspace --test simulation --profile long -- fleet

@@ -14,4 +14,5 @@ mod rule_changes;
 mod sessions;
 pub mod setup;
 mod sites;
+mod unsynced;
 mod views;

@@ -141,6 +141,19 @@ fn a_listener_has_its_limits_and_its_mount_point() {
 }
 
 #[test]
+fn a_returning_client_gets_no_more_than_max_queued_messages() {
+    let files = Files::new("allow_anonymous true|max_queued_messages 3|listener 0 127.0.0.1");
+    let (broker, lamp) = (files.start(), Connect::persistent("lamp"));
+    lamp.to(broker.port("mqtt")).subscribed("lamp/set", 1).disconnect();
+    let mut panel = client(&broker);
+    (1..=30).for_each(|number| panel.publish("lamp/set", &number.to_string()));
+    let mut lamp = lamp.to(broker.port("mqtt"));
+    lamp.gets("1 2 3");
+    panel.publish("lamp/set", "new");
+    lamp.gets("new");
+}
+
+#[test]
 fn the_check_names_each_line_and_each_port_that_would_open_the_messages() {
     const ACLS: &str = "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let check = |config: &str, flags: &str| {

@@ -76,6 +76,22 @@ fn a_setting_drops_such_messages_but_no_others() {
 }
 
 #[test]
+fn the_check_fails_while_a_table_refuses_retained_messages_or_subscriptions() {
+    let broker = options().set("tidemark.mqtt.retained.bytes.max", "10000");
+    let broker = broker.set("tidemark.mqtt.sessions.bytes.max", "3000").start();
+    let large = |name| Message::new(QOS1 | RETAIN, name, &"x".repeat(6000));
+    assert_eq!(["a", "b"].map(|name| client(&broker).try_publish(&large(name))), [Some(0), Some(0x97)]);
+    let mut greedy = Connect::persistent("greedy").to(broker.port("mqtt"));
+    assert!((0..100).any(|number| greedy.try_subscribe(&format!("{number:0100}"), 1) != Some(1)));
+    let check = || cli(&broker, "cluster status --check").out;
+    harness::until("the check names both", || {
+        ["retained", "sessions"].iter().all(|table| check().contains(&format!("{table}.bytes.max")))
+    });
+    super::setup::retain(&mut client(&broker), "a", "");
+    harness::until("the table has room", || !check().contains("retained.bytes.max"));
+}
+
+#[test]
 fn the_brokers_own_names_are_closed_to_clients() {
     let broker = options().set("tidemark.mqtt.sys.interval.seconds", "0").start();
     Connect { will: Some(("$SYS/a", 0)), ..Connect::default() }.to(broker.port("mqtt")).disconnect();

@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// The timeout for strace to attach.
 const HOLD_LIMIT: Duration = Duration::from_secs(10);
+const SYNCS: &str = "fsync,fdatasync,sync_file_range,syncfs,msync";
 
 /// Delays a process's syncs until it is dropped.
 #[derive(Debug)]
@@ -19,10 +20,18 @@ pub struct SlowDisk {
 impl SlowDisk {
     /// Delays every later sync of a process by `delay_ms`. Returns `None` if strace cannot attach.
     pub fn hold(pid: u32, delay_ms: u64) -> Option<Self> {
-        let syncs = "fsync,fdatasync,sync_file_range,syncfs,msync";
+        Self::delaying(SYNCS, pid, delay_ms)
+    }
+
+    /// Like [`Self::hold`], and delays the writes to the page cache too, as a device does that hangs.
+    pub fn hold_with_writes(pid: u32, delay_ms: u64) -> Option<Self> {
+        Self::delaying(&format!("{SYNCS},pwrite64,pwritev,ftruncate"), pid, delay_ms)
+    }
+
+    fn delaying(calls: &str, pid: u32, delay_ms: u64) -> Option<Self> {
         let mut command = Command::new("strace");
-        command.args(["-f", "-q", "-o", "/dev/null", "-e", &format!("trace={syncs}")]);
-        command.args(["-e", &format!("inject={syncs}:delay_enter={}", delay_ms * 1000)]);
+        command.args(["-f", "-q", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
+        command.args(["-e", &format!("inject={calls}:delay_enter={}", delay_ms * 1000)]);
         command.args(["-p", &pid.to_string()]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut slow = Self { strace: command.spawn().ok()? };
         let end = Instant::now() + HOLD_LIMIT;

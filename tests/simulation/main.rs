@@ -9,6 +9,7 @@
 //! cargo test --workspace --test simulation -- tiered …               the same three with a bucket
 //! cargo test --workspace --test simulation -- history …              the same three for the retention of `history`
 //! cargo test --workspace --test simulation -- lasting …              the first two for the faults of `lasting`
+//! cargo test --workspace --test simulation -- small …                the first two for the bad disk of `small_box`
 //! ```
 #![allow(
     clippy::disallowed_methods,
@@ -37,6 +38,7 @@ mod queue;
 mod readers;
 mod run;
 mod series;
+mod small_box;
 mod store;
 mod threads;
 mod trace;
@@ -78,6 +80,10 @@ fn main() -> ExitCode {
             lasting::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
         }
         ["lasting"] => series::run(Story::Lasting),
+        ["small", "seed", seed, ref rest @ ..] => {
+            small_box::run(seed.parse().expect("the seed is a number"), rest.contains(&"--log"))
+        }
+        ["small"] => series::run(Story::SmallBox),
         ["tiered", "planted"] => series::find_planted(Story::Tiered, &names(&Bug::OF_TIERING)),
         ["tiered"] => series::run(Story::Tiered),
         ["seed", seed, ref rest @ ..] | ["tiered", "seed", seed, ref rest @ ..] => {
@@ -92,7 +98,7 @@ fn main() -> ExitCode {
         ["planted", ref chosen @ ..] => series::find_planted(Story::Cluster, &names(&bugs(chosen))),
         [] => series::run(Story::Cluster),
         _ => panic!(
-            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`, `tiered`, `history` or `lasting`"
+            "the arguments are `seed NUMBER [--log] [BUG]`, `planted [BUG…]` or none, also after `fleet`, `tiered`, `history`, `lasting` or `small`"
         ),
     };
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -30,6 +30,7 @@ pub enum Story {
     Tiered,
     History,
     Lasting,
+    SmallBox,
 }
 
 /// Returns the line that the run printed, or its failure with the command that repeats it.
@@ -41,6 +42,7 @@ fn run_seed(story: Story, seed: u64, bug: Option<&str>) -> Result<String, String
         Story::Tiered => Some("tiered"),
         Story::History => Some("history"),
         Story::Lasting => Some("lasting"),
+        Story::SmallBox => Some("small"),
     };
     let arguments: Vec<&str> = word.into_iter().chain(["seed", &seed]).chain(bug).collect();
     let output =
@@ -95,7 +97,7 @@ pub fn run(story: Story) -> bool {
     let kept = match story {
         Story::Cluster if count >= COMPLETE_FROM => KEPT,
         Story::Fleet => KEPT_OF_FLEET,
-        Story::Cluster | Story::Tiered | Story::History | Story::Lasting => "",
+        Story::Cluster | Story::Tiered | Story::History | Story::Lasting | Story::SmallBox => "",
     };
     let kept = kept.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     let seeds: Vec<u64> = kept.filter(|seed| !(from..from + count).contains(seed)).chain(from..from + count).collect();

@@ -1,12 +1,19 @@
 //! What gives way on a full disk, and what does not.
 
-use harness::{mqtt::QOS1, until};
+use std::time::{Duration, Instant};
+
+use harness::{
+    Broker, BrokerOptions,
+    mqtt::{Message, QOS1, RETAIN},
+    until,
+};
 
 use super::setup::{DISK_MB, check, film, flood, free_mb, on, small_disk};
 use crate::{
+    brokers::ThreeBrokers,
     edge::sites::{await_output, await_state, core, invite},
     fleet::setup::{await_health, await_problem, follow_advice},
-    mqtt::setup::{client, metric, resume},
+    mqtt::setup::{client, metric, resume, retain, with_ports},
     program::{cli, tidemark},
 };
 
@@ -108,20 +115,107 @@ fn as_root_an_older_cluster_refuses_until_its_operator_chooses() {
 
 #[test]
 #[ignore = "needs root to mount"]
-fn as_root_another_program_and_a_noisy_topic_take_only_half_of_the_history() {
+fn as_root_another_program_takes_only_half_of_the_history_and_the_broker_starts_without_a_free_byte() {
+    let disk = small_disk();
+    let mut broker = on(&disk, "").start();
+    film(&mut client(&broker), 40);
+    for _ in 0..5 {
+        disk.fill();
+        std::thread::sleep(Duration::from_secs(1));
+        await_problem(&broker, "nearly full");
+    }
+    assert!(pictures(&broker) >= 180, "{}", pictures(&broker));
+    for _ in 0..3 {
+        broker.terminate();
+        disk.fill();
+        broker = broker.restart();
+        let mut screen = client(&broker).subscribed("light", 0);
+        client(&broker).send(&Message::new(0, "light", "on").encode(false));
+        screen.gets("on");
+    }
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_history_gives_way_to_another_topic_and_live_messages_go_on() {
     let disk = small_disk();
     let broker = on(&disk, "").start();
     let mut camera = client(&broker);
     film(&mut camera, 40);
-    let pictures = || cli(&broker, "consume mqtt --select key").out.lines().count();
-    assert!(!flood(&broker, "bulk", DISK_MB, 8));
-    assert!((180..300).contains(&pictures()), "{}", pictures());
+    assert!(flood(&broker, "bulk", 30, 30) && !flood(&broker, "bulk", DISK_MB, 8));
+    assert!(pictures(&broker) < 150, "{}", pictures(&broker));
     film(&mut camera, 40);
-    assert!(!flood(&broker, "bulk", 5, 2) && pictures() >= 180);
-    for _ in 0..5 {
-        disk.fill();
-        std::thread::sleep(std::time::Duration::from_secs(1));
-        await_problem(&broker, "nearly full");
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_every_acknowledged_retained_message_survives_and_their_table_leaves_room() {
+    let disk = small_disk();
+    let mut broker = on(&disk, "").start();
+    let (mut camera, picture) = (client(&broker), "p".repeat(100_000));
+    let mut is_taken = |number| camera.try_publish(&Message::new(QOS1 | RETAIN, &format!("snap/{number}"), &picture));
+    let count = (0..1000).take_while(|number| is_taken(*number) == Some(0)).count();
+    assert!((40..100).contains(&count) && check(&broker).out.contains("retained.bytes.max"), "{count}");
+    let mut camera = client(&broker);
+    (0..2 * DISK_MB * 10).for_each(|number| retain(&mut camera, &format!("snap/{}", number % count), &picture));
+    broker.terminate();
+    let broker = broker.restart();
+    let mut screen = client(&broker).subscribed("snap/#", 0);
+    (0..count).for_each(|_| assert_eq!(screen.receive().payload.len(), picture.len()));
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_small_messages_pass_the_refused_pictures_of_a_topic_that_must_keep_its_history() {
+    let disk = small_disk();
+    let broker = on(&disk, "").start();
+    cli(&broker, "topic create mqtt --config retention.ms=86400000").success();
+    assert!(!flood(&broker, "mqtt", DISK_MB, 6));
+    let picture = Message::new(QOS1, "camera", &"p".repeat(100_000));
+    for _ in 0..20 {
+        let began = Instant::now();
+        assert_ne!(client(&broker).try_publish(&picture), Some(0));
+        client(&broker).publish("light", "on");
+        assert!(began.elapsed() < Duration::from_secs(10), "the picture has waited in the queue");
     }
-    assert!(pictures() >= 180, "{}", pictures());
+    assert!(broker.printed().contains("the disk of the broker is full"));
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_an_edge_keeps_its_alarms_among_copied_pictures_and_its_copy_verifies() {
+    let (disk, core) = (small_disk(), core("").start());
+    let edge = on(&disk, &format!("--join {} --expose kafka", invite(&core, "a"))).start();
+    await_state(&core, "a", "online");
+    let mut device = client(&edge);
+    device.publish("alarm/door", "open");
+    for round in 1..=DISK_MB / 4 {
+        film(&mut device, 4);
+        await_output(&core, "consume a.mqtt --last 1 --select offset", &(40 * round).to_string());
+    }
+    assert_eq!(cli(&edge, "consume mqtt --max 1").out, "open\n");
+    let verified = cli(&core, &format!("mirror verify --from a/kafka --to {} --topics mqtt --prefix a.", core.kafka()));
+    assert!(
+        verified.code == Some(0) && format!("{verified:?}").contains("the source has deleted them"),
+        "{verified:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_a_follower_makes_room_while_it_catches_up() {
+    let disk = small_disk();
+    let on_disk = |id, options: BrokerOptions| if id == 3 { options.data(disk.path().join("data")) } else { options };
+    let mut cluster = ThreeBrokers::start_with(|id, options| with_ports(on_disk(id, options)));
+    cli(cluster.broker(1), "topic create mqtt --replication-factor 3").success();
+    film(&mut client(cluster.broker(1)), DISK_MB / 2);
+    cluster.stop(3);
+    film(&mut client(cluster.broker(1)), DISK_MB);
+    cluster.start_again(&[3]);
+    await_health(cluster.broker(1));
+    assert!(free_mb(&disk) > 1);
+}
+
+fn pictures(broker: &Broker) -> usize {
+    cli(broker, "consume mqtt --select key").out.lines().count()
 }
