@@ -1,18 +1,19 @@
 //! What stalled and greedy clients do to a broker with little memory.
 
 use std::{
-    io::Write,
+    io::{Read, Write},
     net::TcpStream,
     thread,
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use harness::{
     Broker, block_on,
     mqtt::{Connect, Message, Mqtt, QOS1},
     until,
 };
-
+use tidemark_client::{Producer, ProducerConfig, ProducerRecord};
 use tokio::time::timeout;
 
 use super::setup::{check, flood};
@@ -145,6 +146,58 @@ fn readers_that_stall_in_stomp_and_in_event_streams_stay_within_the_limit() {
 }
 
 #[test]
+fn many_senders_of_large_messages_stay_within_the_limit() {
+    let broker = with_memory(128);
+    let (cameras, picture) = (Vec::from_iter((0..40).map(|_| client(&broker))), picture(0));
+    thread::scope(|scope| {
+        let picture = &picture;
+        let sending = Vec::from_iter(
+            cameras.into_iter().map(|mut camera| scope.spawn(move || camera.publish("camera", picture))),
+        );
+        while !sending.iter().all(|one| one.is_finished()) {
+            let peak = peak_mib(&broker, 1);
+            assert!(peak < 120, "the broker has used {peak} MiB");
+        }
+    });
+}
+
+#[test]
+fn receivers_that_never_acknowledge_stay_within_the_limit() {
+    let broker = with_memory(128);
+    assert!(flood(&broker, "orders", 10, 30));
+    let connect = |_| {
+        let mut stream = TcpStream::connect(broker.port("stomp")).unwrap();
+        stream.write_all(b"CONNECT\naccept-version:1.2\nhost:x\n\n\0").unwrap();
+        stream.read_exact(&mut [0]).unwrap();
+        stream
+    };
+    for mut stream in Vec::from_iter((0..400).map(connect)) {
+        stream.write_all(b"SUBSCRIBE\nid:1\nack:client\ndestination:orders?from=earliest\n\n\0").unwrap();
+        thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
+    }
+    until("the receivers have filled the memory", || used_mib(&broker) > 80);
+    let peak = peak_mib(&broker, 5);
+    assert!(peak < 120, "the broker has used {peak} MiB");
+}
+
+#[test]
+fn volatile_partitions_refuse_oversized_batches_while_new_clients_still_have_room() {
+    let broker = with_memory(128);
+    cli(&broker, "topic create frames --partitions 200 --config tidemark.storage=volatile").success();
+    block_on(async {
+        let config = ProducerConfig { delivery_timeout: Duration::from_secs(10), ..Default::default() };
+        let (producer, frame) = (Producer::new(broker.client().await, config), Bytes::from("f".repeat(900_000)));
+        let mut partition = 0;
+        while producer.send(ProducerRecord::new("frames").partition(partition).value(frame.clone())).await.is_ok() {
+            partition += 1;
+            assert!(partition < 90, "no batch is refused");
+        }
+        producer.send(ProducerRecord::new("frames").partition(199).value("small")).await.unwrap();
+    });
+    client(&broker).publish("light", "on");
+}
+
+#[test]
 fn volatile_topics_share_one_pool() {
     let broker = with_memory(128);
     for topic in (0..20).map(|number| format!("position-{number}")) {
@@ -155,9 +208,9 @@ fn volatile_topics_share_one_pool() {
 }
 
 #[test]
-fn new_groups_are_refused_before_their_offsets_use_up_the_memory() {
+fn new_offsets_and_producers_are_refused_before_they_use_up_the_memory() {
     let broker = with_memory(32);
-    cli(&broker, "topic create wide --partitions 100").success();
+    cli(&broker, "topic create wide other --partitions 100").success();
     block_on(async {
         let (admin, offsets) =
             (broker.client().await.admin(), Vec::from_iter((0..100).map(|index| ("wide", index, 0))));
@@ -172,6 +225,12 @@ fn new_groups_are_refused_before_their_offsets_use_up_the_memory() {
             assert!(groups < 3000, "no group is refused");
         }
         assert!(commits(0).await);
+        let producer = Producer::new(broker.client().await, ProducerConfig::default());
+        let (commit, record) = tokio::join!(
+            timeout(Duration::from_secs(2), admin.set_group_offsets("group-0", &[("other", 0, 0)])),
+            timeout(Duration::from_secs(2), producer.send(ProducerRecord::new("other").value("x"))),
+        );
+        assert!(commit.is_err() && record.is_err(), "{commit:?}, {record:?}");
     });
     assert!(used_mib(&broker) < 28 && check(&broker).out.contains("delete unused groups"));
 }

@@ -22,7 +22,7 @@ use super::{
     progress::Progress,
     sasl::{Session, Transport},
     throttle::Throttle,
-    turns::Pace,
+    turns::{self, Pace},
 };
 use crate::{
     ClientError,
@@ -231,7 +231,10 @@ async fn read_responses(
                 progress.answer();
                 // The caller may start its next request at once, or may have gone away.
                 drop(caller.permit);
-                let _ = caller.response.send(frame);
+                let _ = caller.response.send(match turn {
+                    Some(turn) => turns::attach(turn, frame),
+                    None => frame,
+                });
             }
             (found, expected) => {
                 let expected = expected.map(|(correlation_id, _)| correlation_id);
@@ -240,7 +243,6 @@ async fn read_responses(
                 ));
             }
         }
-        drop(turn);
         if is_large && memory::is_scarce() {
             frames.shrink();
         } else if is_large {

@@ -1,14 +1,23 @@
 //! Lets the large responses to clients inside a broker take turns. One new record can end the waits of a thousand readers at once.
 
-use std::{sync::LazyLock, time::Duration};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
-use tidemark_system::memory::{self, Pool};
+use bytes::Bytes;
+use tidemark_system::{
+    Mutex,
+    memory::{self, Pool},
+};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::sleep,
 };
 
 const PAUSE: Duration = Duration::from_millis(100);
+/// A caller that keeps a response for longer holds up no others.
+const TURN_MAX: Duration = Duration::from_millis(250);
 
 /// The size of the pool, and what is left of it.
 static POOL: LazyLock<(usize, Semaphore)> = LazyLock::new(|| {
@@ -43,4 +52,26 @@ impl Pace {
             }
         }
     }
+}
+
+struct Response {
+    frame: Bytes,
+    _turn: Arc<Mutex<Option<SemaphorePermit<'static>>>>,
+}
+
+impl AsRef<[u8]> for Response {
+    fn as_ref(&self) -> &[u8] {
+        &self.frame
+    }
+}
+
+/// Lets a turn last until the response is dropped, so that the next one is read when the caller's copies show in the memory.
+pub(super) fn attach(turn: SemaphorePermit<'static>, frame: Bytes) -> Bytes {
+    let turn = Arc::new(Mutex::new(Some(turn)));
+    let overdue = Arc::downgrade(&turn);
+    tokio::spawn(async move {
+        sleep(TURN_MAX).await;
+        drop(overdue.upgrade().and_then(|turn| turn.lock().take()));
+    });
+    Bytes::from_owner(Response { frame, _turn: turn })
 }

@@ -15,6 +15,10 @@ const MIB: usize = 1 << 20;
 const SCARCE_FACTOR: usize = 8;
 /// Fewer bytes always count as they are, so small messages never ask for the use.
 const SMALL_BYTES: usize = 1024;
+/// While memory is critical, a client that holds more gets no further message.
+const CRITICAL_HELD_BYTES: usize = 16 << 10;
+/// How often a message is in memory while it is converted and sent.
+const COPIES: u64 = 3;
 /// The use is measured when somebody asks for it, and at most once in this time.
 const MEASURE_AFTER: Duration = Duration::from_millis(2);
 
@@ -107,6 +111,18 @@ pub fn is_critical() -> bool {
 /// Returns how much these bytes count against a pool or the limit of a connection.
 pub fn cost(bytes: usize) -> usize {
     if bytes > SMALL_BYTES && is_scarce() { bytes.saturating_mul(SCARCE_FACTOR) } else { bytes }
+}
+
+/// Whether a client that holds so many bytes must get no further message, if `bytes_max` is its limit while memory is ample.
+pub fn exceeds(bytes: usize, bytes_max: usize) -> bool {
+    cost(bytes) >= bytes_max || (bytes > CRITICAL_HELD_BYTES && is_critical())
+}
+
+/// Whether a message of this size can be converted and sent before memory is critical. A process that holds little else
+/// always tries it.
+pub fn has_room_for(bytes: usize) -> bool {
+    let fits = |used, limit: u64| used + COPIES * bytes as u64 <= limit / 4 * 3 || used <= limit / 4 + bytes as u64;
+    bytes <= CRITICAL_HELD_BYTES || fits(used_bytes(), LIMIT.load(Relaxed))
 }
 
 /// Counts a client that was disconnected because it did not read while memory was scarce.

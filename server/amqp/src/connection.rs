@@ -251,6 +251,7 @@ pub(crate) trait Connection: Send {
                             return Ok(false);
                         }
                     }
+                    self.wire().stream.note_passed_on();
                     self.until(|own| memory::cost(own.wire().uncommitted_bytes) < BACKLOG_BYTES_MAX)
                         .await
                         .map(|()| true)

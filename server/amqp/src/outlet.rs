@@ -8,9 +8,11 @@ use std::{
 
 use bytes::Bytes;
 use tidemark_server_gateway::{Flags, Lease};
-use tidemark_system::Mutex;
-use tidemark_system::memory;
-use tokio::{sync::Notify, time::Instant};
+use tidemark_system::{Mutex, memory};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 use crate::{
     fault::{Fault, LIMIT, Outcome},
@@ -22,7 +24,9 @@ pub(crate) const WORK: u8 = 1;
 /// With more unsent bytes, an outlet is full. Its source goes on at a quarter of this.
 const READY_BYTES_MAX: usize = 2 << 20;
 /// The limit for the unsettled messages that only memory has, and for those that wait there for their time.
-pub(crate) const KEPT_BYTES_MAX: usize = 16 << 20;
+const KEPT_BYTES_MAX: usize = 16 << 20;
+/// Nothing announces that the process has memory again, so whoever is held back looks after this time.
+pub(crate) const MEMORY_PAUSE: Duration = Duration::from_secs(1);
 /// What a message takes besides its bytes.
 const OVERHEAD: usize = 256;
 
@@ -85,11 +89,16 @@ impl Inbox {
     }
 
     pub fn is_full(&self) -> bool {
-        memory::cost(self.ready_bytes) >= READY_BYTES_MAX
+        memory::exceeds(self.ready_bytes, READY_BYTES_MAX)
     }
 
     pub fn is_low(&self) -> bool {
-        memory::cost(self.ready_bytes) < READY_BYTES_MAX / 4
+        !memory::exceeds(self.ready_bytes, READY_BYTES_MAX / 4)
+    }
+
+    /// Whether the receiver must settle messages before it gets more.
+    pub fn keeps_too_much(&self) -> bool {
+        memory::exceeds(self.kept_bytes, KEPT_BYTES_MAX)
     }
 
     /// Returns the credit for which no message waits yet.
@@ -202,7 +211,7 @@ impl Outlet {
             if holds(&self.inbox.lock()) {
                 return;
             }
-            notified.await;
+            let _ = timeout(MEMORY_PAUSE, notified).await;
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, memory};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, Sleep, sleep},
@@ -18,6 +18,8 @@ use crate::{MemoryBudget, Reservation};
 
 /// So many senders may go beyond the budget.
 const TURNS: usize = 2;
+/// Such messages never wait, even if memory is scarce.
+const TINY_BYTES: usize = 16 << 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A sender is given up if it waits this long for room.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -54,14 +56,14 @@ pub(crate) struct Arrival {
 }
 
 impl Arrivals {
-    /// Messages of up to `small_bytes` never wait.
+    /// Messages of up to `small_bytes` wait only while memory is scarce.
     pub fn new(bytes: usize, small_bytes: usize) -> Arc<Self> {
         let (budget, turns) = (MemoryBudget::new(bytes).exempting(small_bytes), Semaphore::new(TURNS).into());
         Arc::new(Self { budget, small_bytes, turns, crowded_at: Mutex::default() })
     }
 
     pub(crate) fn is_small(&self, bytes: usize) -> bool {
-        bytes <= self.small_bytes
+        bytes <= TINY_BYTES || memory::cost(bytes) <= self.small_bytes
     }
 }
 

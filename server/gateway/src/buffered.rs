@@ -40,15 +40,29 @@ pub struct Buffered {
     /// The bytes of incomplete messages that the protocol has taken from the input.
     parts_bytes: usize,
     arrival: Option<Box<Arrival>>,
+    /// The room of a large message that the protocol has taken, until it has passed the message on.
+    taken: Option<Box<Arrival>>,
     crowded_out: Option<CrowdedOut>,
 }
 
 impl Buffered {
     /// Wraps a stream.
     pub fn new(stream: Box<dyn ByteStream>) -> Self {
-        let (input, written, is_broken, stall, is_given_up, arrivals, parts_bytes, arrival, crowded_out) =
+        let (input, written, is_broken, stall, is_given_up, arrivals, parts_bytes, arrival, taken, crowded_out) =
             Default::default();
-        Self { stream, input, written, is_broken, stall, is_given_up, arrivals, parts_bytes, arrival, crowded_out }
+        Self {
+            stream,
+            input,
+            written,
+            is_broken,
+            stall,
+            is_given_up,
+            arrivals,
+            parts_bytes,
+            arrival,
+            taken,
+            crowded_out,
+        }
     }
 
     /// Reads a large message only while `arrivals` has room for it.
@@ -62,8 +76,18 @@ impl Buffered {
     #[doc(hidden)]
     pub fn keep_parts(&mut self, bytes: usize) {
         // A message is complete, so the next one needs a turn of its own.
-        self.arrival.take_if(|_| bytes < self.parts_bytes);
+        self.end_arrival(bytes < self.parts_bytes);
         self.parts_bytes = bytes;
+    }
+
+    fn end_arrival(&mut self, is_complete: bool) {
+        self.taken = self.arrival.take_if(|_| is_complete).or(self.taken.take());
+    }
+
+    /// States that another pool counts the messages that were taken, so that others can have their room. A read implies it.
+    #[doc(hidden)]
+    pub fn note_passed_on(&mut self) {
+        self.taken = None;
     }
 
     /// Whether the stream is not read, because there is no room for its message.
@@ -80,12 +104,13 @@ impl Buffered {
 
     /// Removes the first bytes of the input.
     pub fn take(&mut self, len: usize) -> Bytes {
-        self.arrival.take_if(|_| self.parts_bytes == 0);
+        self.end_arrival(self.parts_bytes == 0);
         if len == self.input.len() { std::mem::take(&mut self.input) } else { self.input.split_to(len) }.freeze()
     }
 
     /// Reads some bytes, and returns their number. That is 0 at the end of the stream.
     pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<usize> {
+        self.note_passed_on();
         let held_bytes = self.input.len() + self.parts_bytes;
         if self.is_given_up {
             return Poll::Ready(0);
@@ -164,7 +189,7 @@ impl Buffered {
 
     /// Sends the last output. Closing with unread input would reset the connection, and the client would lose it.
     pub async fn close(&mut self, output: &mut Vec<u8>) {
-        (self.arrivals, self.arrival) = (None, None);
+        (self.arrivals, self.arrival, self.taken) = Default::default();
         let _ = timeout(LINGER, async {
             poll_fn(|context| self.poll_flush(context, output)).await;
             let _ = poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await;

@@ -43,6 +43,8 @@ pub(crate) struct Services {
     /// The memory of the messages that wait for subscribers, without their large payloads.
     pub outboxes: MemoryBudget,
     pub payloads: SharedValues,
+    /// Acquires the records of shared subscriptions, whose members may never take them.
+    pub reading: tidemark_client::Client,
 }
 
 pub(crate) struct Metrics {
@@ -51,7 +53,6 @@ pub(crate) struct Metrics {
     pub discarded: Metric,
     pub delivered: Metric,
     pub dropped: Metric,
-
     pub backlog_reads: Metric,
 }
 
@@ -74,7 +75,6 @@ impl Services {
                 "tidemark_mqtt_dropped_total",
                 "messages that had expired, were too large for a subscriber, or exceeded max_queued_messages",
             ),
-
             backlog_reads: metric("tidemark_mqtt_backlog_reads_total", "fetches for single sessions that were behind"),
         };
         let large_packets = Arrivals::new(memory::share(Pool::Messages), SMALL_PACKET_BYTES);
@@ -88,7 +88,7 @@ impl Services {
             totals: Totals::default(),
             is_stopping: AtomicBool::new(false),
             former_rules: FormerRules::default(),
-
+            reading: cluster.client.waiting_for_memory(),
             cluster,
             config,
             options,

@@ -10,7 +10,7 @@ use std::{
 use tidemark_client::{Isolation, Position, admin::OffsetSpec};
 use tidemark_query::position::Position as Start;
 use tidemark_server_gateway::{Follower, GuardedRecord};
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, memory};
 use tokio::{
     sync::OwnedSemaphorePermit,
     time::{Instant, sleep},
@@ -21,7 +21,7 @@ use crate::{
     address::Stored,
     fault::{INVALID, NOT_FOUND, Result},
     message::Restored,
-    outlet::{Inbox, Outlet},
+    outlet::{Inbox, MEMORY_PAUSE, Outlet},
 };
 
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -52,6 +52,13 @@ pub(super) struct Subscriber {
     /// The partitions in which the shared reader had not come to this subscriber's start.
     ahead: Positions,
     running: Mutex<Arc<Running>>,
+}
+
+/// What a feed waits for before it reads a record again.
+enum Obstacle {
+    Full(Arc<Outlet>),
+    /// The process has no room for a record of this size.
+    Memory(usize),
 }
 
 fn is_before(one: &Position, other: &Position) -> bool {
@@ -172,14 +179,30 @@ impl Feed {
                     self.positions.lock().insert(index, position);
                     stopped = record
                         .and_then(|record| self.deliver(record, position, &mut missed))
-                        .map(|outlet| (index, position, outlet));
+                        .map(|obstacle| (index, position, obstacle));
                     stopped.is_none()
                 })
                 .await;
             drop(event);
-            if let Some((index, position, outlet)) = stopped {
+            if let Some((index, position, obstacle)) = stopped {
                 follower.seek(topic, index, position);
-                outlet.until(Inbox::is_low).await;
+                match obstacle {
+                    Obstacle::Full(outlet) => outlet.until(Inbox::is_low).await,
+                    Obstacle::Memory(bytes) => self.await_memory(bytes).await,
+                }
+            }
+        }
+    }
+
+    async fn await_memory(&self, bytes: usize) {
+        let (topic, Services { protocol, cluster, .. }) = (&self.source.topic, &*self.services);
+        loop {
+            protocol.warn(format_args!("the receivers of {topic} wait for the memory for a record of {bytes} bytes"));
+            // Feeds that are in each other's way must not return at the same moment.
+            let share = cluster.client.environment().random().below(100) as u32;
+            sleep(MEMORY_PAUSE * (10 + share) / 100).await;
+            if memory::has_room_for(bytes) {
+                return;
             }
         }
     }
@@ -201,8 +224,11 @@ impl Feed {
         }
     }
 
-    /// Returns the outlet for which the feed must wait first.
-    fn deliver(&self, record: &GuardedRecord<'_>, position: Position, missed: &mut i64) -> Option<Arc<Outlet>> {
+    fn deliver(&self, record: &GuardedRecord<'_>, position: Position, missed: &mut i64) -> Option<Obstacle> {
+        let bytes = record.unguarded().map_or(0, <[u8]>::len);
+        if !memory::has_room_for(bytes) {
+            return Some(Obstacle::Memory(bytes));
+        }
         let (mut message, now_ms, mut full) =
             (Restored::of(record, 0, *missed, self.is_hono), self.services.cluster.now_ms(), None);
         if self.source.from.is_some() {
@@ -220,7 +246,7 @@ impl Feed {
                 outlet.keep(&message, now_ms);
                 *missed = 0;
             } else if self.own.is_some() {
-                full = Some(outlet.clone());
+                full = Some(Obstacle::Full(outlet.clone()));
             } else {
                 self.split_off(&subscriber).unwrap_or_else(|fault| outlet.fail(fault));
                 return false;

@@ -15,7 +15,7 @@ use crate::{
     address::BROADCAST,
     fault::{Outcome, Result},
     message::Filter,
-    outlet::{Delivery, KEPT_BYTES_MAX, Outlet, Ticket},
+    outlet::{Delivery, MEMORY_PAUSE, Outlet, Ticket},
     router::Registration,
 };
 
@@ -73,7 +73,7 @@ impl Receiver {
     /// Whether a message waits that [`Self::next`] has held back.
     pub fn has_more(&self) -> bool {
         let inbox = self.outlet.inbox.lock();
-        inbox.len() > 0 && inbox.kept_bytes < KEPT_BYTES_MAX
+        inbox.len() > 0 && !inbox.keeps_too_much()
     }
 
     pub fn set_credit(&mut self, credit: u32) {
@@ -133,7 +133,8 @@ impl Receiver {
             _ => {}
         }
         let inbox = self.home().inbox.lock();
-        inbox.failure.as_deref().cloned().map_or(Ok(inbox.due().into_iter().chain(due).min()), Err)
+        let recheck = (inbox.len() > 0 && inbox.keeps_too_much()).then(|| now + MEMORY_PAUSE);
+        inbox.failure.as_deref().cloned().map_or(Ok([inbox.due(), due, recheck].into_iter().flatten().min()), Err)
     }
 
     /// Takes the next message if the credit and the quota allow it. After an error, the link must be closed.
@@ -146,7 +147,7 @@ impl Receiver {
         let is_wanted = |one: &Delivery| {
             one.expires.is_none_or(|end| now < end) && (!is_shared || self.outlet.filter.takes(&one.bytes, 0))
         };
-        let Some(place) = inbox.position(is_wanted).filter(|_| inbox.kept_bytes < KEPT_BYTES_MAX) else {
+        let Some(place) = inbox.position(is_wanted).filter(|_| !inbox.keeps_too_much()) else {
             return Ok(None);
         };
         self.check_permissions()?;

@@ -13,8 +13,10 @@ use tidemark_client::{
 };
 use tidemark_devices::DeviceService;
 use tidemark_server_gateway::{Arrivals, Flags, LocalCluster, MemoryBudget, Metric, Protocol};
-use tidemark_system::Mutex;
-use tidemark_system::memory::{self, Pool};
+use tidemark_system::{
+    Mutex,
+    memory::{self, Pool},
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,

@@ -8,7 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{by_partition::ByPartition, message::FetchedOffset, record::OffsetCommitValue};
+use super::{
+    by_partition::ByPartition,
+    message::{FetchedOffset, TopicCommit},
+    record::OffsetCommitValue,
+};
 
 /// Offsets by topic and partition.
 #[derive(Debug, Default)]
@@ -36,6 +40,16 @@ struct NumberedOffset {
 }
 
 impl GroupOffsets {
+    /// Whether a commit adds a partition, or longer metadata.
+    pub fn would_grow(&self, topics: &[TopicCommit]) -> bool {
+        topics.iter().any(|TopicCommit { topic, partitions, .. }| {
+            partitions.iter().any(|new| {
+                let old = self.offsets.get(topic, new.partition).and_then(|entry| entry.committed.as_ref());
+                old.is_none_or(|old| old.value.metadata.len() < new.metadata.as_ref().map_or(0, String::len))
+            })
+        })
+    }
+
     /// Records that an offset is being written, with or without a transaction.
     pub fn begin(&mut self, topic: &str, partition: i32) {
         self.offsets.get_or_default(topic, partition).pending += 1;

@@ -220,8 +220,8 @@ impl GroupShard {
             return Err(GroupError::GroupIdNotFound);
         }
         // The broker could not load more offsets than its memory holds. Clients retry after this error.
-        if self.groups.get(group_id).is_none_or(|entry| entry.offsets.is_empty())
-            && tidemark_system::memory::is_exhausted()
+        if tidemark_system::memory::is_exhausted()
+            && self.groups.get(group_id).is_none_or(|entry| entry.offsets.would_grow(&request.topics))
         {
             return Err(GroupError::CoordinatorNotAvailable);
         }

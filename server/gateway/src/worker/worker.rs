@@ -13,6 +13,7 @@ use tidemark_client::{
     admin::OffsetSpec,
     queue::{Acknowledgement, Attempt, Peek, Queue, ReceiveOptions},
 };
+use tidemark_system::memory;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::JoinHandle,
@@ -227,9 +228,11 @@ impl<C: Consumers> Worker<C> {
         if leases < leases_max { self.consumers.room(member, leases, &self.queue) } else { 0 }
     }
 
+    /// While memory is critical, each member gets one record at a time.
     fn total_room(&self) -> usize {
+        let max = if memory::is_critical() { 1 } else { usize::MAX };
         let add = |sum: usize, member| {
-            Some(sum.saturating_add(self.room(member, usize::MAX))).filter(|sum| *sum < RECORDS_MAX)
+            Some(sum.saturating_add(self.room(member, max).min(max))).filter(|sum| *sum < RECORDS_MAX)
         };
         self.members.borrow().iter().try_fold(0, add).unwrap_or(RECORDS_MAX)
     }

@@ -127,6 +127,7 @@ impl<'a> Connection<'a> {
                 if let Some(handling) = { handling } {
                     handling.await?;
                 }
+                self.socket.stream.note_passed_on();
                 self.heard_at = Instant::now();
             }
             self.send_messages();

@@ -164,7 +164,7 @@ async fn serve(founder: Arc<Subscriber>, mut first: Subscription, mut members: w
                     owners: targets.map(|target| target.owner).collect(),
                 };
                 let (group, from) = ([identity.scope(), &first.filter].concat(), OffsetSpec::Timestamp(first.since_ms));
-                let queue = Queue::new(services.cluster.client.clone(), &group, &topic);
+                let queue = Queue::new(services.reading.clone(), &group, &topic);
                 let worker = Worker::new(services.protocol.clone(), queue, Some(from), share, members.clone());
                 workers.push((topic, services.cluster.spawn(worker.run().boxed())));
             }

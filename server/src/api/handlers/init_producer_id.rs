@@ -54,6 +54,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: InitProducerIdRe
     let broker = context.broker.clone();
     // Without a transactional id, Kafka allocates a new producer id and ignores the other fields.
     let Some(transactional_id) = request.transactional_id else {
+        // Each partition remembers each producer. Clients retry after this error, and the broker's own must go on.
+        if former.is_none() && context.connection.listener.is_some() && tidemark_system::memory::is_exhausted() {
+            return HandlerAction::ready(&refused(ResponseError::CoordinatorLoadInProgress), version);
+        }
         let allocated = HandlerAction::decided(version, async move {
             match broker.controller.allocate_producer_id().await {
                 Ok(id) => initialised(ProducerIdentity { id, epoch: 0 }),

@@ -13,7 +13,7 @@ use super::{
     error::{LogError, at},
     frame::{InternalKind, SegmentHeader},
     leader_epoch::{EpochCache, EpochEntry},
-    producer_state::{ProducerInfo, ProducerStates},
+    producer_state::{ProducerInfo, ProducerStates, RETRY_WINDOW_MS},
     segment::{Segment, file_name},
 };
 use crate::os::disk::{OpenMode, SharedDisk, SharedFile};
@@ -356,9 +356,10 @@ impl Log {
         self.producers.describe()
     }
 
-    /// Forgets producers silent for `producer.id.expiration.ms`.
+    /// Forgets producers silent for `producer.id.expiration.ms`, or while memory is scarce those whose retries are over.
     pub fn expire_producers(&mut self, now_ms: i64) {
-        self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
+        let silent_ms_max = if tidemark_system::memory::is_scarce() { RETRY_WINDOW_MS } else { i64::MAX };
+        self.producers.expire(now_ms, self.config.producer_id_expiration_ms.min(silent_ms_max));
     }
 
     /// Records that everything below `offset` is committed and will never be truncated.

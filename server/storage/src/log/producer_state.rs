@@ -28,7 +28,7 @@ const FORGOTTEN: i16 = -1;
 /// Kafka's default of `producer.id.expiration.ms`.
 const DAY_MS: i64 = 86_400_000;
 /// How long a producer may still repeat a batch. By default, Java gives up after 2 minutes and librdkafka after 5.
-const RETRY_WINDOW_MS: i64 = 15 * 60_000;
+pub(super) const RETRY_WINDOW_MS: i64 = 15 * 60_000;
 
 /// One batch of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -337,6 +337,7 @@ impl ProducerStates {
                 || now_ms.saturating_sub(producer.last_timestamp) < expiration_ms
                 || idle_ms < expiration_ms.min(RETRY_WINDOW_MS)
         });
+        self.producers.shrink_to(2 * self.producers.len());
     }
 
     /// The last offset of each producer's last batch, or of its last marker if no batch is remembered.

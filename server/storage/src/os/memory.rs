@@ -40,7 +40,7 @@ pub fn resident_bytes() -> Option<u64> {
 pub fn keep_within(limit: Limit) {
     static RELEASING: Once = Once::new();
     limit.apply();
-    map_large_blocks(limit);
+    fit_allocator(limit);
     RELEASING.call_once(|| {
         let release = || {
             loop {
@@ -59,16 +59,19 @@ pub fn keep_within(limit: Limit) {
 }
 
 /// Has large blocks mapped one by one, so that they go back when they are freed. Left alone, glibc raises that size to the
-/// largest block that it has seen, and keeps twice as much for each thread.
+/// largest block that it has seen. It keeps twice as much at the end of each arena, so a small limit also gets fewer arenas.
 #[allow(unsafe_code, reason = "no safe wrapper offers this call")]
 #[cfg_attr(not(target_env = "gnu"), allow(unused_variables, reason = "other allocators give large blocks back"))]
-fn map_large_blocks(Limit(bytes): Limit) {
+fn fit_allocator(Limit(bytes): Limit) {
     #[cfg(target_env = "gnu")]
     // SAFETY: the calls take no pointer, and lock the main arena.
     unsafe {
         let block_bytes = (bytes / 256).clamp(256 << 10, 2 << 20) as libc::c_int;
         libc::mallopt(libc::M_MMAP_THRESHOLD, block_bytes);
         libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * block_bytes);
+        if bytes <= 2 << 30 {
+            libc::mallopt(libc::M_ARENA_MAX, (bytes >> 28).max(2) as libc::c_int);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidemark_system::memory;
 use tokio::time::Instant;
 
 use super::partition::Partition;
@@ -16,6 +17,7 @@ const FULL_DISK_PAUSE: Duration = Duration::from_secs(30);
 impl Partition {
     /// Checks that the disk has space for a client's records. If not, the client's next attempt may find another leader.
     pub(super) fn check_free_space(&self, bytes: usize) -> Result<(), ReplicaError> {
+        self.check_memory(bytes)?;
         let checked = self.replica.check_free_space(bytes);
         checked.or_else(|refusal| if self.may_use_reserve(bytes, true) { Ok(()) } else { Err(refusal) }).inspect_err(
             |_| {
@@ -32,6 +34,20 @@ impl Partition {
                 }
             },
         )
+    }
+
+    /// A volatile partition keeps its last batch whatever its limit is, so their sum could exceed the memory.
+    fn check_memory(&self, bytes: usize) -> Result<(), ReplicaError> {
+        let settings = self.settings.load();
+        let would_grow = || bytes as u64 > settings.log.retention_bytes.unsigned_abs().max(2 * self.size_bytes());
+        if settings.volatile && would_grow() && memory::is_scarce() {
+            return Err(ReplicaError::Storage(
+                "memory is scarce, and the batch exceeds what this volatile partition may keep; send smaller batches, \
+                 or use fewer volatile partitions"
+                    .into(),
+            ));
+        }
+        Ok(())
     }
 
     /// Transfers the leadership if this broker leads and another member has all records.

@@ -30,9 +30,9 @@ const SLOW_SYNC_SHOWN: Duration = Duration::from_secs(15);
 fn describe_memory() -> String {
     let [used, limit] = [memory::used_bytes(), memory::Limit::of_process().0].map(|bytes| bytes >> 20);
     format!(
-        "the broker uses {used} of its {limit} MiB of memory, so it refuses new clients, subscriptions and groups, and \
-         slows down the others; disconnect clients, delete unused groups, sessions, retained messages or volatile topics, or \
-         give the broker more memory"
+        "the broker uses {used} of its {limit} MiB of memory, so it refuses new clients, subscriptions, producers and \
+         offsets, and slows down the others; disconnect clients, delete unused groups, sessions, retained messages or volatile \
+         topics, keep Kafka producers open instead of starting one for each record, or give the broker more memory"
     )
 }
 
