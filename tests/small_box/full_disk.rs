@@ -209,11 +209,24 @@ fn as_root_a_follower_makes_room_while_it_catches_up() {
     let mut cluster = ThreeBrokers::start_with(|id, options| with_ports(on_disk(id, options)));
     cli(cluster.broker(1), "topic create mqtt --replication-factor 3").success();
     film(&mut client(cluster.broker(1)), DISK_MB / 2);
-    cluster.stop(3);
-    film(&mut client(cluster.broker(1)), DISK_MB);
-    cluster.start_again(&[3]);
-    await_health(cluster.broker(1));
-    assert!(free_mb(&disk) > 1);
+    for _ in 0..3 {
+        cluster.stop(3);
+        film(&mut client(cluster.broker(1)), DISK_MB);
+        cluster.start_again(&[3]);
+        await_health(cluster.broker(1));
+        assert!(free_mb(&disk) > 1);
+    }
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_the_check_names_a_lack_of_inodes() {
+    let disk = small_disk();
+    let broker = on(&disk, "").start();
+    let mut limit = std::process::Command::new("mount");
+    assert!(limit.args(["-o", "remount,nr_inodes=200"]).arg(disk.path()).status().unwrap().success());
+    assert!((0..200).any(|index| std::fs::write(disk.path().join(index.to_string()), "").is_err()));
+    until("the check fails", || check(&broker).out.contains("no free inodes"));
 }
 
 fn pictures(broker: &Broker) -> usize {

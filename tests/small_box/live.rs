@@ -86,6 +86,41 @@ fn as_root_live_messages_pass_a_stalled_disk_and_are_stored_later() {
 
 #[test]
 #[ignore = "needs root to trace"]
+fn as_root_a_session_that_returns_during_a_stall_gets_live_messages_once_and_its_backlog_later() {
+    let broker = site("--mqtt 127.0.0.1:0").start();
+    resume(&broker, "screen").subscribed("home/#", 1).disconnect();
+    let (mut switch, _lamp) = (client(&broker), client(&broker).subscribed("home/#", 0));
+    switch.publish("home/door", "backlog");
+    let stalled = SlowDisk::hold_with_writes(broker.id(), 50_000).expect("strace");
+    switch.send(&Message::new(0, "other", "hangs").encode(false));
+    thread::sleep(Duration::from_secs(2));
+    let (mut screen, began) = (resume(&broker, "screen"), Instant::now());
+    ["1", "2"].iter().for_each(|payload| switch.send(&Message::new(0, "home/light", payload).encode(false)));
+    screen.gets("1 2");
+    assert!(began.elapsed() < Duration::from_secs(9));
+    drop(stalled);
+    switch.publish("home/door", "later");
+    screen.gets("backlog later");
+}
+
+#[test]
+#[ignore = "needs root to mount"]
+fn as_root_a_stop_on_a_full_disk_reports_the_messages_that_were_waiting() {
+    let disk = small_disk();
+    let mut broker = on(&disk, "").start();
+    let (mut switch, mut lamp) = (client(&broker), client(&broker).subscribed("light", 0));
+    retain(&mut switch, "light", "old");
+    disk.fill();
+    until("the broker has noticed", || check(&broker).out.contains("nearly full"));
+    switch.send(&Message::new(RETAIN, "light", "new").encode(false));
+    lamp.gets("old new");
+    broker.terminate();
+    disk.free();
+    assert!(check(&broker.restart()).out.contains("may be missing in the log"));
+}
+
+#[test]
+#[ignore = "needs root to trace"]
 fn as_root_a_single_broker_changes_its_metadata_again_after_a_stall() {
     let broker = site("").start();
     let stalled = SlowDisk::hold(broker.id(), 50_000).expect("strace");

@@ -90,8 +90,9 @@ impl Broker {
     /// Stores what is only in memory, unless the disk is bad.
     pub async fn store_all(&self) {
         self.settle_live().await;
-        self.live.iter().for_each(|live| live.report_unstored());
-        tokio::join!(self.retained.table.save_finally(), self.sessions.table.save_finally());
+        self.live.iter().for_each(|live| live.give_up());
+        let losses = self.services.cluster.broker.await_recorded_losses();
+        tokio::join!(self.retained.table.save_finally(), self.sessions.table.save_finally(), losses);
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.

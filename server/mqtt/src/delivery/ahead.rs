@@ -3,6 +3,9 @@
 //! Such messages are numbered, and their records have the number in a header. A session that is *in step* takes each of them
 //! at once, and skips its record. One that has no room, or reads its backlog, notes the first number that it has not taken,
 //! and gets the messages from there on out of the log. When it has caught up, it takes those that are still ahead.
+//!
+//! While a write hangs, nobody can catch up, so such a session takes them *out of turn*. It gets those at QoS 1 again in their
+//! turn, because its backlog may have older values of their names.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -50,6 +53,16 @@ pub(crate) struct Cursor {
     pub(super) lacks_from: Option<Serial>,
     /// The first that was published during its connection.
     pub(super) connected_at: Serial,
+    pub(super) out_of_turn: Option<OutOfTurn>,
+}
+
+/// The numbers among which a session has had every message that it may have out of turn.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OutOfTurn {
+    first: Serial,
+    last: Serial,
+    /// It has not missed one since.
+    is_open: bool,
 }
 
 impl Cursor {
@@ -62,7 +75,8 @@ impl Cursor {
         let (limits, content) = (identity.limits(), &message.content);
         let has_waited =
             content.qos.max(limits.qos_min) > 0 || limits.queues_qos0 || (limits.queues_retained && content.retain);
-        self.lacks(serial) && (has_waited || serial >= self.connected_at)
+        let has_had = content.qos == 0 && self.out_of_turn.is_some_and(|had| (had.first..=had.last).contains(&serial));
+        self.lacks(serial) && !has_had && (has_waited || serial >= self.connected_at)
     }
 }
 
@@ -89,6 +103,21 @@ impl Outbox {
         };
         self.barriers.is_empty() && !self.is_reading && self.own_positions.iter().all(is_at_feed)
     }
+
+    /// Gives a message to a session that is not in step, if the log `is_blocked`.
+    fn offer_out_of_turn(&mut self, serial: Serial, queued: &Queued, is_blocked: bool, is_scarce: bool) {
+        let (had, Queued { entry, partition, early, .. }) = (self.cursor.out_of_turn, queued);
+        let is_taken = is_blocked && had.is_none_or(|had| had.is_open) && {
+            // The session's stored position must not pass its backlog.
+            let position = self.position(*partition, queued.position);
+            let queued = Queued { entry: entry.clone(), partition: *partition, position, early: *early };
+            entry.message.content.qos == 2 || self.push(&Arc::new(queued), is_scarce)
+        };
+        self.cursor.out_of_turn = match is_taken {
+            true => Some(OutOfTurn { first: had.map_or(serial, |had| had.first), last: serial, is_open: true }),
+            false => had.map(|had| OutOfTurn { is_open: false, ..had }),
+        };
+    }
 }
 
 impl Ahead {
@@ -107,7 +136,7 @@ impl Ahead {
                 return;
             }
         }
-        outbox.cursor.lacks_from = None;
+        (outbox.cursor.lacks_from, outbox.cursor.out_of_turn) = (None, None);
     }
 }
 
@@ -129,6 +158,10 @@ impl State {
                 if outbox.cursor.lacks_from.is_none() && !(outbox.is_at_feeds(feeds) && outbox.push(&queued, is_scarce))
                 {
                     outbox.cursor.lacks_from = Some(serial);
+                }
+                if outbox.cursor.lacks_from.is_some() {
+                    let is_blocked = identity.services.cluster.broker.has_hanging_write();
+                    outbox.offer_out_of_turn(serial, &queued, is_blocked, is_scarce);
                 }
                 drop(outbox);
                 if was_empty {

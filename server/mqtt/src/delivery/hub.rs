@@ -191,7 +191,7 @@ impl Hub {
                 positions.iter().any(|(partition, position)| partition == own && position.offset < *start)
             });
         }
-        let unsent = outbox.queue.iter().find_map(|queued| queued.early).or(outbox.cursor.lacks_from);
+        let unsent = outbox.queue.iter().filter_map(|queued| queued.early).chain(outbox.cursor.lacks_from).min();
         let sent_ahead =
             Some(unsent.unwrap_or(state.ahead.released)).filter(|end| end.0 > 0).map(|end| (self.run, end));
         Snapshot { subscriptions: outbox.subscriptions.clone(), positions, sent_ahead }

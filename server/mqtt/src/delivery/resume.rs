@@ -85,6 +85,7 @@ impl Hub {
         outbox.cursor = Cursor {
             lacks_from: (!subscriptions.is_empty()).then_some(sent_ahead),
             connected_at: state.ahead.released,
+            out_of_turn: None,
         };
         let end_of = |partition: &PartitionId| ends.get(partition).map_or(0, |(_, end)| end.offset);
         for (partition, of_feed) in feeds.iter().copied() {

@@ -41,6 +41,7 @@ const KNOWN_TOPICS_MAX: usize = 1024;
 /// What the headers of a batch and its record add to a message.
 const RECORD_OVERHEAD_MAX: usize = 512;
 const NO_ROOM: Refusal = Reason::Unavailable.because("the disk has not taken the earlier messages");
+const STOPPED: Refusal = Reason::Unavailable.because("the broker has stopped before its disk had taken them");
 const NO_TOPIC: Refusal = Reason::Unavailable.because("the Kafka topic cannot be created");
 
 pub(crate) struct Live {
@@ -160,7 +161,11 @@ impl Live {
         Reason::Unavailable.unless(!lacks_space, "the disk of the broker is full")
     }
 
-    pub fn report_unstored(&self) {
+    /// Reports all that is not stored, because the broker stops.
+    pub fn give_up(&self) {
+        let ended = self.progress.borrow().ended;
+        let accepted = self.state.lock().accepted;
+        (ended..accepted).for_each(|_| self.unstored.add(&STOPPED));
         self.unstored.report();
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
-use super::{Partition, Partitions};
+use super::{Partition, Partitions, settings::PartitionSettings};
 use crate::{
     log::{CompactionConfig, CompactionError, Log, Thinned, Thinning},
     metadata::TopicSettings,
@@ -39,6 +39,12 @@ impl WhenDiskFull {
     }
 }
 
+impl PartitionSettings {
+    pub(super) fn may_give_way(&self) -> bool {
+        !self.is_state && matches!(self.when_disk_full, WhenDiskFull::Auto | WhenDiskFull::DropOldest)
+    }
+}
+
 #[doc(hidden)]
 impl Partition {
     pub fn when_disk_full(&self) -> WhenDiskFull {
@@ -59,6 +65,7 @@ impl Partition {
     /// States whether old records of this partition make room for its new ones. It may then write longer than others.
     pub fn set_gives_way(&self, gives_way: bool) {
         self.replica.gives_way.store(gives_way, Relaxed);
+        self.replica.may_give_way.store(gives_way, Relaxed);
     }
 
     pub fn gives_way(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc, OnceLock,
-    atomic::{AtomicBool, AtomicUsize},
+    atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
 use arc_swap::ArcSwap;
@@ -112,6 +112,7 @@ impl Partition {
         let waiters = Arc::new(Waiters::new(replica.high_watermark(), ((topic_id, index), roles)));
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
+        replica.may_give_way.store(settings.may_give_way(), Ordering::Relaxed);
         let (broker_id, lag_ms_max) = (config.node_id, config.replica_lag_ms_max);
         Self {
             topic_id,

@@ -15,6 +15,8 @@ use super::partitions::Partitions;
 use crate::metadata::topic_config::ValueSource;
 
 const DISK_FULL: &str = "the disk is nearly full, so the broker rejects records of busy topics";
+const NO_INODES: &str = "the disk has no free inodes, so the broker rejects records as soon as it needs a new file; delete files \
+                         that other programs have left there";
 const LET_HISTORY_GO: &str = "`tidemark cluster config set tidemark.disk.full=auto` lets old records make room if they are \
                               MQTT's or the core has them, and nobody has chosen their retention";
 /// A disk that refuses records sooner is a problem, once its growth has been seen for `OBSERVED_MIN`.
@@ -42,7 +44,7 @@ impl Partitions {
         let now = self.clock.read();
         let problems = [
             (kind::CLOCK, now.is_behind().then(|| self.describe_wrong_clock(now))),
-            (kind::DISK, self.storage.lacks_space().then(|| format!("{DISK_FULL}; {}", self.advice_for_space()))),
+            (kind::DISK, self.describe_full_disk()),
             (kind::DISK_FILLING, self.describe_filling()),
             (kind::SLOW_DISK, self.describe_slow_disk(SLOW_SYNC)),
             (kind::MEMORY, memory::is_exhausted().then(describe_memory)),
@@ -53,6 +55,11 @@ impl Partitions {
         let problem =
             |(kind, message): (&str, Option<String>)| Some(BrokerProblem { kind: kind.to_owned(), message: message? });
         problems.into_iter().filter_map(problem).collect()
+    }
+
+    fn describe_full_disk(&self) -> Option<String> {
+        let full = self.storage.lacks_space().then(|| format!("{DISK_FULL}; {}", self.advice_for_space()));
+        full.or_else(|| self.free_space().lacks_inodes().then(|| NO_INODES.to_owned()))
     }
 
     fn advice_for_space(&self) -> String {

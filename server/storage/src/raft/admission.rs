@@ -32,9 +32,11 @@ impl Replica {
 
     /// Whether a follower must first give up old records, or compact them. That needs some space too, which new ones would use up.
     pub(super) fn must_make_room(&self, bytes: usize) -> bool {
+        // Some earlier requests have been admitted, and are not written yet.
+        let bytes = bytes + (3 * bytes).min(1 << 20);
         let lacks_space = |user| self.shared.free_space.left_for(user) < 2 * bytes as u64;
         let is_compacted = || self.with_log(|log| !log.config().deletes).unwrap_or(false);
-        if self.gives_way.load(Ordering::Relaxed) {
+        if self.may_give_way.load(Ordering::Relaxed) {
             self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::Priority)
         } else {
             is_compacted() && self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::State)

@@ -102,7 +102,7 @@ pub enum StorageError {
     },
     /// A log cannot be opened because disk space or file descriptors have run out.
     #[error(
-        "{path}: {cause}; nothing is lost: free up disk space or raise the limit of open files, then start \
+        "{path}: {cause}; nothing is lost: free up disk space or inodes, or raise the limit of open files, then start \
                  again"
     )]
     Unreadable {

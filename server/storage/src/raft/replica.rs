@@ -91,6 +91,8 @@ pub struct Replica {
     pub(super) paused: AtomicBool,
     /// Whether its old records make room for its new ones.
     pub(crate) gives_way: AtomicBool,
+    /// The same, but also set while that is not known yet. A follower catches up before the rest of its broker has started.
+    pub(crate) may_give_way: AtomicBool,
     pub(super) replacement: Mutex<Option<Replacement>>,
 }
 
@@ -177,6 +179,7 @@ impl Replica {
             flushing: Mutex::default(),
             paused: AtomicBool::new(false),
             gives_way: AtomicBool::new(false),
+            may_give_way: AtomicBool::new(false),
             replacement: Mutex::default(),
         })
     }

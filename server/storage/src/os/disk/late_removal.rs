@@ -114,6 +114,10 @@ impl Disk for LateRemoval {
         self.disk.free_space(path)
     }
 
+    fn lacks_inodes(&self, path: &Path) -> bool {
+        self.disk.lacks_inodes(path)
+    }
+
     fn total_space(&self, path: &Path) -> io::Result<u64> {
         self.disk.total_space(path)
     }

@@ -90,6 +90,10 @@ impl Disk for MemoryDisk {
         Ok(u64::MAX)
     }
 
+    fn lacks_inodes(&self, _: &Path) -> bool {
+        false
+    }
+
     fn total_space(&self, _path: &Path) -> io::Result<u64> {
         Ok(u64::MAX)
     }

@@ -126,6 +126,12 @@ pub trait Disk: Send + Sync + Debug {
     /// `WouldBlock` if another process holds it.
     fn lock(&self, path: &Path) -> io::Result<DiskLock>;
 
+    /// Whether the file system can have no further file, however many bytes are free.
+    #[doc(hidden)]
+    fn lacks_inodes(&self, _: &Path) -> bool {
+        false
+    }
+
     /// Returns a text that tells a directory from a copy of it, if the disk has one.
     fn identity(&self, _: &Path) -> Option<String> {
         None

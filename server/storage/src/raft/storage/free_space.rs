@@ -82,6 +82,10 @@ impl FreeSpace {
         self.disk.free_space(&self.dir).unwrap_or(u64::MAX)
     }
 
+    pub(crate) fn lacks_inodes(&self) -> bool {
+        self.disk.lacks_inodes(&self.dir)
+    }
+
     /// Returns the sizes for the room that the directory has now.
     pub fn sizes(&self) -> DiskSizes {
         DiskSizes::of(self.free_bytes().saturating_add(self.own_bytes.load(Relaxed)))
