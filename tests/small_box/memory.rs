@@ -210,7 +210,8 @@ fn volatile_topics_share_one_pool() {
 #[test]
 fn new_offsets_and_producers_are_refused_before_they_use_up_the_memory() {
     let broker = with_memory(32);
-    cli(&broker, "topic create wide other --partitions 100").success();
+    cli(&broker, "topic create wide --partitions 100").success();
+    cli(&broker, "topic create ballast --config tidemark.storage=volatile").success();
     block_on(async {
         let (admin, offsets) =
             (broker.client().await.admin(), Vec::from_iter((0..100).map(|index| ("wide", index, 0))));
@@ -219,18 +220,25 @@ fn new_offsets_and_producers_are_refused_before_they_use_up_the_memory() {
                 timeout(Duration::from_secs(10), admin.set_group_offsets(&format!("group-{group}"), &offsets)).await;
             matches!(done, Ok(Ok(results)) if results[0].2.is_ok())
         };
-        let mut groups = 0;
+        let producer = async || Producer::new(broker.client().await, ProducerConfig::default());
+        let record = || ProducerRecord::new("ballast").value("b".repeat(30_000));
+        let (older, mut groups) = (producer().await, 0);
+        older.send(record()).await.unwrap();
         while commits(groups).await {
             groups += 1;
             assert!(groups < 3000, "no group is refused");
         }
-        assert!(commits(0).await);
-        let producer = Producer::new(broker.client().await, ProducerConfig::default());
-        let (commit, record) = tokio::join!(
-            timeout(Duration::from_secs(2), admin.set_group_offsets("group-0", &[("other", 0, 0)])),
-            timeout(Duration::from_secs(2), producer.send(ProducerRecord::new("other").value("x"))),
+        // The memory is just at the threshold, and could fall below it again.
+        for _ in 0..50 {
+            older.send(record()).await.unwrap();
+        }
+        let newer = producer().await;
+        let (commit, sent) = tokio::join!(
+            timeout(Duration::from_secs(2), admin.set_group_offsets("group-0", &[("ballast", 0, 0)])),
+            timeout(Duration::from_secs(2), newer.send(record())),
         );
-        assert!(commit.is_err() && record.is_err(), "{commit:?}, {record:?}");
+        assert!(commit.is_err() && sent.is_err(), "{commit:?}, {sent:?}");
+        assert!(commits(0).await);
     });
     assert!(used_mib(&broker) < 28 && check(&broker).out.contains("delete unused groups"));
 }

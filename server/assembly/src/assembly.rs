@@ -243,6 +243,8 @@ impl Assembly {
         let Self { config, clients, node, http, bridge, login_required, mirror, link, metrics_page, stopped, .. } =
             self;
         let link = join(link, health::run(self.probe.clone(), mirror.is_some(), stopped.clone()));
+        let last_losses = health::record_last_losses(self.probe.clone());
+        let link = link.then(|_| last_losses);
         let link = join(link, store::run(node.tiering(), self.probe.clone(), &clients, stopped.clone()));
         let repair = config.cluster.as_ref().map(|_| crate::repair::run(self.probe.clone(), stopped.clone()).boxed());
         let link = join(link, OptionFuture::from(repair));

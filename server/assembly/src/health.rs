@@ -85,6 +85,10 @@ pub(super) async fn run(probe: Arc<Probe>, has_mirror: bool, mut stopped: watch:
         () = work => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
     }
+}
+
+/// Runs after the protocols have stopped, which can lose messages in doing so.
+pub(super) async fn record_last_losses(probe: Arc<Probe>) {
     if !matches!(timeout(STOP_WITHIN, record_losses(&probe)).await, Ok(Ok(()))) {
         for loss in probe.state.unrecorded_losses() {
             tracing::warn!("the broker stops before the controller has recorded this loss: {}", loss.message);

@@ -91,8 +91,7 @@ impl Broker {
     pub async fn store_all(&self) {
         self.settle_live().await;
         self.live.iter().for_each(|live| live.give_up());
-        let losses = self.services.cluster.broker.await_recorded_losses();
-        tokio::join!(self.retained.table.save_finally(), self.sessions.table.save_finally(), losses);
+        tokio::join!(self.retained.table.save_finally(), self.sessions.table.save_finally());
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.

@@ -14,6 +14,9 @@ use super::{
 };
 use crate::os::blocking::{expects_stalls, off_runtime};
 
+/// Larger appends do not use a follower's reserve if old records can make room for them, because many more may follow at once.
+const CATCH_UP_BYTES: usize = 64 << 10;
+
 impl Replica {
     /// Whether frames of this size can be appended without waiting. If not, this starts whatever ends the wait.
     pub(crate) fn is_ready_for(&self, bytes: usize) -> bool {
@@ -32,12 +35,13 @@ impl Replica {
 
     /// Whether a follower must first give up old records, or compact them. That needs some space too, which new ones would use up.
     pub(super) fn must_make_room(&self, bytes: usize) -> bool {
+        let user = if bytes > CATCH_UP_BYTES { ReserveUser::GivingWay } else { ReserveUser::Priority };
         // Some earlier requests have been admitted, and are not written yet.
         let bytes = bytes + (3 * bytes).min(1 << 20);
         let lacks_space = |user| self.shared.free_space.left_for(user) < 2 * bytes as u64;
         let is_compacted = || self.with_log(|log| !log.config().deletes).unwrap_or(false);
         if self.may_give_way.load(Ordering::Relaxed) {
-            self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::Priority)
+            self.check_free_space(bytes).is_err() && lacks_space(user)
         } else {
             is_compacted() && self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::State)
         }

@@ -5,6 +5,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     io::DuplexStream,
     net::{TcpListener, TcpSocket},
@@ -18,8 +19,6 @@ use super::Stream;
 const BACKLOG: u32 = 16_384;
 /// In-process connections that may wait to be accepted.
 const IN_PROCESS_BACKLOG: usize = 64;
-/// Bytes that an in-process connection holds in each direction.
-const IN_PROCESS_BUFFER_BYTES: usize = 256 * 1024;
 
 /// A source of connections.
 #[derive(Debug)]
@@ -71,7 +70,7 @@ pub fn port_to_try(place: u16) -> u16 {
 
 /// Returns the two ends of a connection inside the process.
 pub fn in_process_pair() -> (DuplexStream, DuplexStream) {
-    tokio::io::duplex(IN_PROCESS_BUFFER_BYTES)
+    tokio::io::duplex(memory::share(Pool::Connection))
 }
 
 impl InProcessConnector {

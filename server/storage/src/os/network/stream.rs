@@ -10,6 +10,7 @@ use std::{
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
+use tidemark_system::memory::{self, Pool};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, Interest, ReadBuf},
     net::{TcpStream, lookup_host},
@@ -179,9 +180,9 @@ impl Stream {
             }
             return Ok(());
         }
-        let mut buf = vec![0; len.min(COPY_BYTES)];
+        let mut buf = vec![0; len.min(COPY_BYTES).min(memory::share(Pool::Connection))];
         while len > 0 {
-            let chunk = len.min(COPY_BYTES);
+            let chunk = len.min(buf.len());
             file.read_exact_at(&mut buf[..chunk], offset)?;
             self.write_all(&buf[..chunk]).await?;
             offset += chunk as u64;
