@@ -61,7 +61,7 @@ impl Client {
     #[must_use]
     pub fn waiting_for_memory(&self) -> Self {
         let mut config = self.cluster.config.clone();
-        config.connector.pace = crate::connection::turns::Pace::WithMemory;
+        config.connector.pace = crate::turns::Pace::WithMemory;
         Self { cluster: Cluster::new(config), states: Arc::default() }
     }
 

@@ -13,7 +13,6 @@ pub(crate) mod raw;
 mod sasl;
 mod task;
 mod throttle;
-pub(crate) mod turns;
 
 use std::{
     collections::HashMap,

@@ -6,9 +6,9 @@ use tidemark_system::Environment;
 
 use crate::{
     Security,
-    connection::turns::Pace,
     hidden_bytes::HiddenBytes,
     stream::{self, Stream},
+    turns::Pace,
     wire::direct::DirectWrites,
 };
 

@@ -84,6 +84,7 @@ mod security;
 mod stream;
 mod tasks;
 pub mod timestamp;
+mod turns;
 
 pub use admin::Admin;
 pub use append::{ConditionalAppend, IdempotentWriter, StampedRecord};

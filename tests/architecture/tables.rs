@@ -231,7 +231,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "config",
             "connector",
             "security",
-            "retry",
+            "retry turns",
             "error",
             "address hidden_bytes isolation kafka_error record stream tasks timestamp",
         ],

@@ -171,6 +171,7 @@ fn receivers_that_never_acknowledge_stay_within_the_limit() {
         stream.read_exact(&mut [0]).unwrap();
         stream
     };
+    let mut healthy = connect(0);
     for mut stream in Vec::from_iter((0..400).map(connect)) {
         stream.write_all(b"SUBSCRIBE\nid:1\nack:client\ndestination:orders?from=earliest\n\n\0").unwrap();
         thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
@@ -178,6 +179,9 @@ fn receivers_that_never_acknowledge_stay_within_the_limit() {
     until("the receivers have filled the memory", || used_mib(&broker) > 80);
     let peak = peak_mib(&broker, 5);
     assert!(peak < 120, "the broker has used {peak} MiB");
+    healthy.write_all(b"SUBSCRIBE\nid:1\ndestination:orders?from=earliest\n\n\0").unwrap();
+    healthy.set_read_timeout(Some(Duration::from_secs(90))).unwrap();
+    healthy.read_exact(&mut vec![0; 500_000]).expect("the others make way for a receiver that keeps nothing");
 }
 
 #[test]

@@ -22,12 +22,12 @@ use super::{
     progress::Progress,
     sasl::{Session, Transport},
     throttle::Throttle,
-    turns::{self, Pace},
 };
 use crate::{
     ClientError,
     security::tls,
     stream::Stream,
+    turns::{self, Pace},
     wire::frame::{FrameError, FrameReader, other_protocol, set_correlation, take_correlation},
 };
 

@@ -16,7 +16,7 @@ const SCARCE_FACTOR: usize = 8;
 /// Fewer bytes always count as they are, so small messages never ask for the use.
 const SMALL_BYTES: usize = 1024;
 /// While memory is critical, a client that holds more gets no further message.
-const CRITICAL_HELD_BYTES: usize = 16 << 10;
+pub const CRITICAL_HELD_BYTES: usize = 16 << 10;
 /// How often a message is in memory while it is converted and sent.
 const COPIES: u64 = 3;
 /// The use is measured when somebody asks for it, and at most once in this time.

@@ -27,6 +27,8 @@ const READY_BYTES_MAX: usize = 2 << 20;
 const KEPT_BYTES_MAX: usize = 16 << 20;
 /// Nothing announces that the process has memory again, so whoever is held back looks after this time.
 pub(crate) const MEMORY_PAUSE: Duration = Duration::from_secs(1);
+/// While memory is scarce, a receiver is given up if it keeps too much, and settles nothing for this long.
+const KEEPING_MAX: Duration = Duration::from_secs(10);
 /// What a message takes besides its bytes.
 const OVERHEAD: usize = 256;
 
@@ -77,6 +79,8 @@ pub(crate) struct Inbox {
     /// The messages that were sent and are not settled, and the size of those among them that are [`Ticket::Kept`].
     pub unsettled: usize,
     pub kept_bytes: usize,
+    /// Since when it has kept much and settled none of it.
+    pub keeps_since: Option<Instant>,
     /// The receiver has a record that may crash it, and gets no other meanwhile.
     pub has_suspect: bool,
     pub is_closed: bool,
@@ -99,6 +103,17 @@ impl Inbox {
     /// Whether the receiver must settle messages before it gets more.
     pub fn keeps_too_much(&self) -> bool {
         memory::exceeds(self.kept_bytes, KEPT_BYTES_MAX)
+    }
+
+    /// Fails a receiver whose unsettled messages keep the memory from others. Returns when to call this again.
+    pub fn watch_kept(&mut self, now: Instant) -> Option<Instant> {
+        let since = *(self.kept_bytes > memory::CRITICAL_HELD_BYTES).then(|| self.keeps_since.get_or_insert(now))?;
+        if now - since >= KEEPING_MAX && self.keeps_too_much() && memory::is_scarce() {
+            memory::note_stalled_client();
+            let fault = format!("memory is scarce, and the receiver has acknowledged nothing for {KEEPING_MAX:?}");
+            self.failure = Some(LIMIT.because(fault).into());
+        }
+        Some(now + MEMORY_PAUSE)
     }
 
     /// Returns the credit for which no message waits yet.

@@ -1,6 +1,10 @@
 //! The settings.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    any::Any,
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use tidemark_client::Connector;
 
@@ -55,5 +59,10 @@ pub struct MqttOptions {
     pub qos0_delay: Duration,
     /// Lets the program ask which messages sessions wait for.
     #[doc(hidden)]
-    pub history: crate::SharedHistory,
+    pub history: SharedHistory,
 }
+
+/// The view that the rest of the program has of MQTT's history. Clones share it, and `history` fills it with the broker.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct SharedHistory(pub(crate) Arc<OnceLock<Weak<dyn Any + Send + Sync>>>);

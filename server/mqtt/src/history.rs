@@ -1,10 +1,6 @@
 //! Tells a broker whose disk is nearly full which records are MQTT's, and which of them sessions wait for.
 
-use std::{
-    collections::BTreeSet,
-    fmt,
-    sync::{Arc, OnceLock, Weak},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use tidemark_client::wire::mqtt::DEFAULT_TOPIC;
 use tidemark_devices::Tenant;
@@ -12,6 +8,7 @@ use tidemark_record::Record;
 
 use crate::{
     broker::Broker,
+    config::SharedHistory,
     delivery::{Index, Snapshot, Source, Subscription},
     former_rules::PartitionId,
     identity::{BRIDGE, tenant_of},
@@ -19,17 +16,6 @@ use crate::{
     session::Session,
     table::Urgency,
 };
-
-/// The view that the rest of the program has of MQTT's history. Clones share it.
-#[doc(hidden)]
-#[derive(Clone, Default)]
-pub struct SharedHistory(Arc<OnceLock<Weak<Broker>>>);
-
-impl fmt::Debug for SharedHistory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SharedHistory")
-    }
-}
 
 /// What one subscription has yet to get.
 struct Wish {
@@ -51,11 +37,11 @@ pub struct Awaited {
 
 impl SharedHistory {
     pub(crate) fn attach(&self, broker: &Arc<Broker>) {
-        self.0.get_or_init(|| Arc::downgrade(broker));
+        self.0.get_or_init(|| Arc::downgrade(broker) as _);
     }
 
     fn broker(&self) -> Option<Arc<Broker>> {
-        self.0.get()?.upgrade()
+        self.0.get()?.upgrade()?.downcast().ok()
     }
 
     /// Whether MQTT's clients can publish to a topic. Until MQTT has started, that is assumed of every topic.

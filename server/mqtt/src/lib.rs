@@ -62,8 +62,6 @@ mod totals;
 
 pub use admin::Request;
 pub use config::{MqttConfig, MqttOptions};
-#[doc(hidden)]
-pub use history::{Awaited, SharedHistory};
 pub use mosquitto::{BridgeConfig, Class, Finding, ListenerTls, MosquittoConfig, MosquittoListener};
 pub use name::{is_filter, overlap};
 pub use packet::HEADER_BYTES;
@@ -71,3 +69,5 @@ pub use policy::Policy;
 pub use port::{serve, serve_with};
 pub use rules::Rules;
 pub use tidemark_server_gateway::{Handshake, Incoming};
+#[doc(hidden)]
+pub use {config::SharedHistory, history::Awaited};

@@ -132,8 +132,12 @@ impl Receiver {
             }
             _ => {}
         }
-        let inbox = self.home().inbox.lock();
-        let recheck = (inbox.len() > 0 && inbox.keeps_too_much()).then(|| now + MEMORY_PAUSE);
+        let mut inbox = self.home().inbox.lock();
+        let recheck = match self.source {
+            // Its messages would stay in memory for the next receiver.
+            Source::Node(_) => inbox.keeps_too_much().then(|| now + MEMORY_PAUSE),
+            _ => inbox.watch_kept(now),
+        };
         inbox.failure.as_deref().cloned().map_or(Ok([inbox.due(), due, recheck].into_iter().flatten().min()), Err)
     }
 

@@ -64,7 +64,7 @@ impl Unsettled {
                 report(outcome);
                 return None;
             }
-            Ticket::Kept => inbox.kept_bytes -= delivery.size(),
+            Ticket::Kept => (inbox.kept_bytes, inbox.keeps_since) = (inbox.kept_bytes - delivery.size(), None),
         }
         let is_gone = inbox.is_closed || !self.returns;
         match outcome {

@@ -40,7 +40,7 @@ const SAME_NAME_WAIT: Duration = Duration::from_secs(5);
 const KNOWN_TOPICS_MAX: usize = 1024;
 /// What the headers of a batch and its record add to a message.
 const RECORD_OVERHEAD_MAX: usize = 512;
-const NO_ROOM: Refusal = Reason::Unavailable.because("the disk has not taken the earlier messages");
+pub(super) const NO_ROOM: Refusal = Reason::Unavailable.because("the disk has not taken the earlier messages");
 const STOPPED: Refusal = Reason::Unavailable.because("the broker has stopped before its disk had taken them");
 const NO_TOPIC: Refusal = Reason::Unavailable.because("the Kafka topic cannot be created");
 

@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout_at},
 };
 
-use super::live::{Live, State};
+use super::live::{Live, NO_ROOM, State};
 use crate::{
     former_rules::PartitionId,
     message::{Message, Serial},
@@ -127,17 +127,15 @@ impl Live {
     async fn queue(&self, waiting: Vec<Unwritten>, end: u64) -> Batch {
         let mut batch = Batch { writes: Vec::with_capacity(waiting.len()), placements: BTreeMap::new(), end };
         // The others would each wait for the same outage.
-        let mut outage = None::<Refusal>;
+        let mut has_outage = false;
         for unwritten in waiting {
             if let Err(refusal) = self.check_space(unwritten.partition, unwritten.bytes) {
                 batch.writes.push((unwritten, Err(refusal)));
                 continue;
             }
-            let queued = match &outage {
-                Some(refusal) => Err(refusal.clone()),
-                None => self.queue_one(&unwritten, &mut batch.placements).await,
-            };
-            outage = queued.as_ref().err().filter(|refusal| refusal.reason == Reason::Unavailable).cloned();
+            let queued =
+                if has_outage { Err(NO_ROOM) } else { self.queue_one(&unwritten, &mut batch.placements).await };
+            has_outage = queued.as_ref().is_err_and(|refusal| refusal.reason == Reason::Unavailable);
             batch.writes.push((unwritten, queued));
         }
         batch

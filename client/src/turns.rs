@@ -19,10 +19,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A caller that keeps a response for longer holds up no others.
 const TURN_MAX: Duration = Duration::from_millis(250);
 
-/// The size of the pool, and what is left of it.
-static POOL: LazyLock<(usize, Semaphore)> = LazyLock::new(|| {
+/// The size of a pool, and what is left of each. A crowd of [`Pace::WithMemory`] must not hold up the broker's own readers.
+static POOLS: LazyLock<(usize, [Semaphore; 2])> = LazyLock::new(|| {
     let bytes = memory::share(Pool::Messages);
-    (bytes, Semaphore::new(bytes))
+    (bytes, [bytes; 2].map(Semaphore::new))
 });
 
 /// When a client reads a large response.
@@ -41,8 +41,8 @@ impl Pace {
             return None;
         }
         loop {
-            let (all, left) = &*POOL;
-            let turn = left.acquire_many(memory::cost(bytes).min(*all) as u32).await.ok();
+            let (all, left) = (POOLS.0, &POOLS.1[usize::from(self == Self::WithMemory)]);
+            let turn = left.acquire_many(memory::cost(bytes).min(all) as u32).await.ok();
             if self == Self::InTurn || !memory::is_critical() {
                 return turn;
             }
@@ -69,7 +69,7 @@ impl AsRef<[u8]> for Response {
 pub(super) fn attach(turn: SemaphorePermit<'static>, frame: Bytes) -> Bytes {
     let turn = Arc::new(Mutex::new(Some(turn)));
     let overdue = Arc::downgrade(&turn);
-    tokio::spawn(async move {
+    crate::tasks::spawn(async move {
         sleep(TURN_MAX).await;
         drop(overdue.upgrade().and_then(|turn| turn.lock().take()));
     });
