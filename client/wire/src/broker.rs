@@ -34,10 +34,8 @@ fields! {
         /// The free bytes of its disk that records cannot use.
         reserve_bytes: i64,
         /// The seconds until its disk is full, plus 1. It is 0 if the disk does not fill up.
-        #[doc(hidden)]
         disk_full_in: i64 [since 1],
         /// What an operator may want to know, although it is no problem.
-        #[doc(hidden)]
         notes: Vec<String> [since 1],
     }
 

@@ -178,7 +178,6 @@ pub struct Health {
     /// The free space on the disk of the broker that holds the link.
     pub free_bytes: Option<u64>,
     /// The whole days until that disk is full, if it fills up.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_full_in_days: Option<u64>,
     /// The number of topics that go up.

@@ -36,6 +36,7 @@ const SITES: &str = "tidemark.mqtt.sites";
 pub(super) struct EmbeddedMqtt {
     config: MqttConfig,
     options: MqttOptions,
+    history: SharedHistory,
     login_required: Option<bool>,
     ports: Vec<(OptionalPort, Listener)>,
     /// The listeners of a `mosquitto.conf`. Those with TCP are also among the ports.
@@ -132,16 +133,15 @@ impl EmbeddedMqtt {
                 connector: machine.network.connector(),
                 bridges,
                 qos0_delay: Duration::from_millis(settings.value("tidemark.mqtt.qos0.delay.ms")?),
-                history: SharedHistory::default(),
             };
             let login_required = bridge::login_required(settings, "tidemark.mqtt.login.required")?;
-            let origins = origins(http);
-            Ok(Some(Self { config: read(settings)?, options, login_required, ports, listeners, origins }))
+            let (origins, history) = (origins(http), SharedHistory::default());
+            Ok(Some(Self { config: read(settings)?, options, history, login_required, ports, listeners, origins }))
         })
     }
 
     pub fn history(&self) -> SharedHistory {
-        self.options.history.clone()
+        self.history.clone()
     }
 
     /// The result resolves when the connections have stored their sessions after the stop.
@@ -205,7 +205,8 @@ impl EmbeddedMqtt {
             retained_bytes_max: fitted("tidemark.mqtt.retained.bytes.max", self.config.retained_bytes_max),
             ..self.config
         };
-        let serving = tidemark_mqtt::serve_with(
+        let serving = tidemark_mqtt::serve_sharing(
+            self.history,
             cluster,
             devices,
             config,

@@ -36,7 +36,7 @@ pub struct Permit {
 }
 
 /// A record that its caller may append.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Admitted(ProducerRecord);
 
 impl Access {
@@ -132,6 +132,13 @@ impl Admitted {
     /// Returns the record, for a transaction's own producer.
     pub fn into_record(self) -> ProducerRecord {
         self.0
+    }
+
+    /// Returns a copy for one attempt.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        Self(self.0.clone())
     }
 
     /// Adds a header of the broker's own.

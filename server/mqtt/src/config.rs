@@ -1,10 +1,6 @@
 //! The settings.
 
-use std::{
-    any::Any,
-    sync::{Arc, OnceLock, Weak},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use tidemark_client::Connector;
 
@@ -55,14 +51,5 @@ pub struct MqttOptions {
     /// Opens the connections of bridges.
     pub connector: Connector,
     /// The time between two writes of a steady flow at QoS 0.
-    #[doc(hidden)]
     pub qos0_delay: Duration,
-    /// Lets the program ask which messages sessions wait for.
-    #[doc(hidden)]
-    pub history: SharedHistory,
 }
-
-/// The view that the rest of the program has of MQTT's history. Clones share it, and `history` fills it with the broker.
-#[doc(hidden)]
-#[derive(Debug, Clone, Default)]
-pub struct SharedHistory(pub(crate) Arc<OnceLock<Weak<dyn Any + Send + Sync>>>);

@@ -1,6 +1,9 @@
 //! Tells a broker whose disk is nearly full which records are MQTT's, and which of them sessions wait for.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock, Weak},
+};
 
 use tidemark_client::wire::mqtt::DEFAULT_TOPIC;
 use tidemark_devices::Tenant;
@@ -8,7 +11,6 @@ use tidemark_record::Record;
 
 use crate::{
     broker::Broker,
-    config::SharedHistory,
     delivery::{Index, Snapshot, Source, Subscription},
     former_rules::PartitionId,
     identity::{BRIDGE, tenant_of},
@@ -16,6 +18,11 @@ use crate::{
     session::Session,
     table::Urgency,
 };
+
+/// The view that the rest of the program has of MQTT's history. Clones share it.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct SharedHistory(Arc<OnceLock<Weak<Broker>>>);
 
 /// What one subscription has yet to get.
 struct Wish {
@@ -37,11 +44,11 @@ pub struct Awaited {
 
 impl SharedHistory {
     pub(crate) fn attach(&self, broker: &Arc<Broker>) {
-        self.0.get_or_init(|| Arc::downgrade(broker) as _);
+        self.0.get_or_init(|| Arc::downgrade(broker));
     }
 
     fn broker(&self) -> Option<Arc<Broker>> {
-        self.0.get()?.upgrade()?.downcast().ok()
+        self.0.get()?.upgrade()
     }
 
     /// Whether MQTT's clients can publish to a topic. Until MQTT has started, that is assumed of every topic.

@@ -70,4 +70,7 @@ pub use port::{serve, serve_with};
 pub use rules::Rules;
 pub use tidemark_server_gateway::{Handshake, Incoming};
 #[doc(hidden)]
-pub use {config::SharedHistory, history::Awaited};
+pub use {
+    history::{Awaited, SharedHistory},
+    port::serve_sharing,
+};

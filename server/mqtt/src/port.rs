@@ -25,6 +25,7 @@ use crate::{
     config::{MqttConfig, MqttOptions},
     connection::Connection,
     file_logins::FileLogins,
+    history::SharedHistory,
     hono::DeviceConnection,
     login::{log_in_device, log_in_user},
     policy::Policy,
@@ -57,6 +58,20 @@ pub fn serve_with(
     devices: Arc<DeviceService>,
     config: MqttConfig,
     options: MqttOptions,
+    ports: Vec<Port<Option<Arc<Policy>>>>,
+    requests: BoxStream<'static, Request>,
+) -> BoxFuture<'static, ()> {
+    serve_sharing(SharedHistory::default(), cluster, devices, config, options, ports, requests)
+}
+
+/// Like [`serve_with`], and lets the program ask `history` which messages sessions wait for.
+#[doc(hidden)]
+pub fn serve_sharing(
+    history: SharedHistory,
+    cluster: Arc<LocalCluster>,
+    devices: Arc<DeviceService>,
+    config: MqttConfig,
+    options: MqttOptions,
     mut ports: Vec<Port<Option<Arc<Policy>>>>,
     mut requests: BoxStream<'static, Request>,
 ) -> BoxFuture<'static, ()> {
@@ -64,7 +79,7 @@ pub fn serve_with(
     Box::pin(async move {
         let broker = Broker::start(Arc::new(Services::new(cluster, config, options)));
         let (services, local) = (&broker.services, &broker.services.cluster.broker);
-        services.options.history.attach(&broker);
+        history.attach(&broker);
         let file_logins = FileLogins::start(broker.clone(), ports.iter().flat_map(|port| &port.settings));
         let (sites, bridges) = (Sites::start(broker.clone()), Bridges::start(broker.clone()).await);
         let parts =

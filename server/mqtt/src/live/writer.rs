@@ -146,7 +146,7 @@ impl Live {
         one: &Unwritten,
         placements: &mut BTreeMap<PartitionId, Placement>,
     ) -> Result<PendingWrite> {
-        let mut record = one.record.clone().with_header(one.serial.header(self.hub.run));
+        let mut record = one.record.copy().with_header(one.serial.header(self.hub.run));
         if let Some((_, scope, message)) = one.retained.as_deref() {
             let placement = match placements.remove(&one.partition) {
                 Some(placement) => placement,

@@ -87,6 +87,7 @@ fn every_applied_setting_is_read() {
             (_, "advertised.listeners") => "PLAINTEXT://a:1",
             (_, "tidemark.raft.listener" | "tidemark.raft.advertised") => "localhost:1",
             (_, "tidemark.raft.tls") => "off",
+            (_, "tidemark.memory.bytes") => "268435456",
             (_, "super.users") => "User:a",
             (_, "replica.selector.class") => "org.apache.kafka.common.replica.LeaderSelector",
             _ => "1",

@@ -90,7 +90,7 @@ impl<'a> Pass<'a> {
 
     /// What the segments that were written so far lack, if the pass thins.
     pub(crate) fn thinned(&self) -> Thinned {
-        let thinned = self.sieve.as_ref().map(|sieve| sieve.thinned.borrow().clone()).unwrap_or_default();
+        let thinned = self.sieve.as_ref().map(|sieve| sieve.thinned.lock().clone()).unwrap_or_default();
         Thinned { has_advanced: self.stats.segments_after > 0, ..thinned }
     }
 

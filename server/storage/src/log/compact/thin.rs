@@ -10,7 +10,6 @@
 //! beginning. Only such a pass removes awaited records. Offsets never change, as in any compaction.
 
 use std::{
-    cell::RefCell,
     collections::BTreeMap,
     fmt,
     hash::{DefaultHasher, Hash, Hasher},
@@ -19,6 +18,7 @@ use std::{
 };
 
 use tidemark_record::{BatchHeader, Record, Records, builder, inflate::INFLATED_BYTES_MAX};
+use tidemark_system::Mutex;
 
 use super::{
     super::log::Log,
@@ -113,7 +113,7 @@ pub(super) struct Sieve<'a> {
     removes_awaited: bool,
     /// The pass ends after the segment with which it has freed this much.
     pub enough_bytes: u64,
-    pub thinned: RefCell<Thinned>,
+    pub thinned: Mutex<Thinned>,
 }
 
 impl Log {
@@ -237,7 +237,7 @@ impl<'a> Sieve<'a> {
                 RECORD_BYTES + [record.key, record.value].iter().flatten().map(|part| part.len() as u64).sum::<u64>();
             if *bytes > *noisiest {
                 *noisiest = *bytes;
-                String::from_utf8_lossy(named.name).as_ref().clone_into(&mut self.thinned.get_mut().noisiest);
+                String::from_utf8_lossy(named.name).as_ref().clone_into(&mut self.thinned.lock().noisiest);
             }
         }
     }
@@ -259,7 +259,7 @@ impl<'a> Sieve<'a> {
 
     /// Counts the records that a batch loses.
     pub fn note_removed(&self, header: &BatchHeader, payload: &[u8]) {
-        let thinned = &mut *self.thinned.borrow_mut();
+        let thinned = &mut *self.thinned.lock();
         for record in Records::new(payload, header.records_count).map_while(Result::ok) {
             let (Some(was_awaited), offset) = (self.removes(header, &record), offset_of(header, &record)) else {
                 continue;
