@@ -159,7 +159,7 @@ async fn the_reserve_serves_quiet_topics_then_those_with_priority_and_then_the_s
         let mut results = Vec::new();
         for partition in [&noisy, &quiet, &urgent, &state] {
             fixture.disk.limit_free_space(Some(free_mib * MIB));
-            results.push(write(partition, "k", 100).await.is_ok());
+            results.push(write(partition, "k", 10_000).await.is_ok());
         }
         assert_eq!(results, expected, "{free_mib} MiB");
     }
