@@ -113,6 +113,7 @@ impl Partition {
         replica.listen(waiters.clone());
         replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
         replica.may_give_way.store(settings.may_give_way(), Ordering::Relaxed);
+        replica.has_metadata.store((topic_id, index) == super::METADATA_LOG, Ordering::Relaxed);
         let (broker_id, lag_ms_max) = (config.node_id, config.replica_lag_ms_max);
         Self {
             topic_id,

@@ -38,9 +38,11 @@ impl Replica {
         let user = if bytes > CATCH_UP_BYTES { ReserveUser::GivingWay } else { ReserveUser::Priority };
         // Some earlier requests have been admitted, and are not written yet.
         let bytes = bytes + (3 * bytes).min(1 << 20);
-        let lacks_space = |user| self.shared.free_space.left_for(user) < 2 * bytes as u64;
+        let lacks_space = |user| self.shared.free_space.left_for_follower(user) < 2 * bytes as u64;
         let is_compacted = || self.with_log(|log| !log.config().deletes).unwrap_or(false);
-        if self.may_give_way.load(Ordering::Relaxed) {
+        if self.has_metadata.load(Ordering::Relaxed) {
+            false
+        } else if self.may_give_way.load(Ordering::Relaxed) {
             self.check_free_space(bytes).is_err() && lacks_space(user)
         } else {
             is_compacted() && self.check_free_space(bytes).is_err() && lacks_space(ReserveUser::State)

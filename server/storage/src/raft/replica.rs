@@ -93,6 +93,8 @@ pub struct Replica {
     pub(crate) gives_way: AtomicBool,
     /// The same, but also set while that is not known yet. A follower catches up before the rest of its broker has started.
     pub(crate) may_give_way: AtomicBool,
+    /// Whether it is the metadata log, which must go on for as long as there is a free byte.
+    pub(crate) has_metadata: AtomicBool,
     pub(super) replacement: Mutex<Option<Replacement>>,
 }
 
@@ -180,6 +182,7 @@ impl Replica {
             paused: AtomicBool::new(false),
             gives_way: AtomicBool::new(false),
             may_give_way: AtomicBool::new(false),
+            has_metadata: AtomicBool::new(false),
             replacement: Mutex::default(),
         })
     }

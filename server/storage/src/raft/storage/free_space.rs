@@ -131,6 +131,12 @@ impl FreeSpace {
         self.free_bytes().saturating_sub(self.reserve_bytes / 8 * user as u64)
     }
 
+    /// Like [`Self::left_for`]. A follower uses what an operator has reserved beyond the largest default.
+    pub(crate) fn left_for_follower(&self, user: ReserveUser) -> u64 {
+        let reserve_bytes = self.reserve_bytes.min(DiskSizes::of(u64::MAX).reserve_bytes());
+        self.free_bytes().saturating_sub(reserve_bytes / 8 * user as u64)
+    }
+
     fn step_bytes(&self) -> u64 {
         (self.reserve_bytes / 16).clamp(CHECK_INTERVAL_BYTES_MIN, CHECK_INTERVAL_BYTES)
     }
