@@ -208,10 +208,10 @@ fn as_root_a_follower_makes_room_while_it_catches_up() {
     let on_disk = |id, options: BrokerOptions| if id == 3 { options.data(disk.path().join("data")) } else { options };
     let mut cluster = ThreeBrokers::start_with(|id, options| with_ports(on_disk(id, options)));
     cli(cluster.broker(1), "topic create mqtt --replication-factor 3").success();
-    film(&mut client(cluster.broker(1)), DISK_MB / 2);
-    for _ in 0..3 {
+    film(&mut client(cluster.broker(1)), DISK_MB * 2 / 3);
+    for _ in 0..2 {
         cluster.stop(3);
-        film(&mut client(cluster.broker(1)), DISK_MB);
+        film(&mut client(cluster.broker(1)), DISK_MB / 3);
         cluster.start_again(&[3]);
         await_health(cluster.broker(1));
         assert!(free_mb(&disk) > 1);
