@@ -103,8 +103,10 @@ impl Router {
         if command.lifetime_ms.is_some() {
             let has_room =
                 pending.bytes.get(&tenant.scope).is_none_or(|used| used + bytes <= memory::share(Pool::Records));
-            validity =
-                validity.and(Cause::Limited.unless(has_room, "the tenant's waiting commands have reached 64 MiB"));
+            validity = validity.and(
+                Cause::Limited
+                    .unless(has_room, "the tenant's waiting commands have used up their share of the broker's memory"),
+            );
         }
         let account = if command.lifetime_ms.is_some() && validity.is_ok() { &tenant.scope } else { &source.topic };
         *pending.bytes.entry(account.clone()).or_default() += bytes;
