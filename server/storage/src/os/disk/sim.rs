@@ -282,7 +282,6 @@ impl State {
         self.files.iter().enumerate().map(kept).collect()
     }
 
-    /// Returns what persists across restarts besides the files, such as the faults of the medium.
     fn free_bytes(&self) -> Option<u64> {
         let Some(capacity) = self.capacity else { return self.free_bytes };
         let files = self.names.values().filter_map(|node| if let Node::File(file) = node { Some(*file) } else { None });
@@ -291,6 +290,7 @@ impl State {
         )
     }
 
+    /// Returns what persists across restarts besides the files, such as the faults of the medium.
     fn restarted(&self) -> Self {
         let failing = self.failing.iter().filter(|fault| matches!(fault, Fault::Block(..))).cloned().collect();
         Self { failing, capacity: self.capacity, dirs: self.dirs, power_cuts: self.power_cuts, ..Self::default() }
