@@ -187,7 +187,7 @@ impl Connection<'_> {
     /// Gives a bridge's session the subscriptions of its `topic` lines, and no others.
     pub async fn become_bridge(&mut self, config: &BridgeConfig, dialed: Option<Box<Dialed>>) -> Result {
         self.dialed = dialed;
-        self.broker.retained.catch_up().await?;
+        self.broker.retained.unless_write_hangs(self.broker.retained.catch_up()).await?;
         self.session.lifetime.expiry_s = if config.is_locally_clean { 0 } else { u32::MAX };
         let outgoing = config.topics.iter().filter(|topic| topic.goes_out);
         let wanted: Vec<_> =

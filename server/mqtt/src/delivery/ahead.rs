@@ -148,6 +148,7 @@ impl State {
         {
             let (queued, has_ended) = (early.queued(serial, feeds), early.has_ended);
             *offers += 1;
+            let mut is_blocked = None;
             for subscriber in filters.matching(&queued.entry.message.content.name).into_iter().flatten() {
                 let (identity, mut outbox) = (&subscriber.identity, subscriber.outbox.lock());
                 if !outbox.is_new_offer(*offers) || !identity.can_reach(&queued.entry.target) {
@@ -160,7 +161,8 @@ impl State {
                     outbox.cursor.lacks_from = Some(serial);
                 }
                 if outbox.cursor.lacks_from.is_some() {
-                    let is_blocked = identity.services.cluster.broker.has_hanging_write();
+                    let is_blocked =
+                        *is_blocked.get_or_insert_with(|| identity.services.cluster.broker.has_hanging_write());
                     outbox.offer_out_of_turn(serial, &queued, is_blocked, is_scarce);
                 }
                 drop(outbox);

@@ -1,6 +1,6 @@
 //! The retained messages. Every broker holds all of them, by name.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Bound, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -209,22 +209,30 @@ impl Retained {
     /// Resolves when the table has all retained messages below these offsets. A subscription gets the others from the log.
     pub async fn include(self: &Arc<Self>, ends: &Offsets) -> Result {
         self.table.refresh().await?;
-        let open = Window::all(&self.table.rows());
-        let needs = open
-            .iter()
-            .filter_map(|one| Some(self.meet(&one.topic, one.partition, Need::Below(*ends.get(&one.partition)?))));
-        let mut met = try_join_all(needs.collect::<Vec<_>>());
+        self.unless_write_hangs(self.collect_below(ends)).await
+    }
+
+    /// Stops waiting for the table while the log cannot be read. A subscriber then gets the latest that can be known.
+    pub async fn unless_write_hangs(&self, waiting: impl Future<Output = Result>) -> Result {
+        let mut waiting = pin!(waiting);
         loop {
-            match timeout(READ_WAIT, &mut met).await {
-                Ok(met) => return met.map(drop),
-                // The log cannot be read, so the table has the latest that can be known.
+            match timeout(READ_WAIT, &mut waiting).await {
+                Ok(result) => return result,
                 Err(_) if self.services.cluster.broker.has_hanging_write() => return Ok(()),
                 Err(_) => {}
             }
         }
     }
 
-    /// Like [`Self::include`], for all that is committed now. After a crash, the table lacks the last minutes.
+    async fn collect_below(self: &Arc<Self>, ends: &Offsets) -> Result {
+        let open = Window::all(&self.table.rows());
+        let needs = open
+            .iter()
+            .filter_map(|one| Some(self.meet(&one.topic, one.partition, Need::Below(*ends.get(&one.partition)?))));
+        try_join_all(needs.collect::<Vec<_>>()).await.map(drop)
+    }
+
+    /// Resolves when the table has all that is committed now. After a crash, the table lacks the last minutes.
     pub async fn catch_up(self: &Arc<Self>) -> Result {
         self.table.refresh().await?;
         let open = Window::all(&self.table.rows());
@@ -235,7 +243,9 @@ impl Retained {
         // The window of a topic that is deleted or has no leader must not hold up the others.
         let listed = timeout(ADMITTED_WAIT, self.services.cluster.client.admin().list_offsets(&asked)).await;
         let ends = open.iter().zip(listed.unwrap_or_default());
-        self.include(&ends.filter_map(|(one, (.., end))| Some((one.partition, end.ok()?.offset?))).collect()).await
+        let ends = ends.filter_map(|(one, (.., end))| Some((one.partition, end.ok()?.offset?))).collect();
+        self.table.refresh().await?;
+        self.collect_below(&ends).await
     }
 
     pub(super) async fn marker(&self, (topic_id, _): PartitionId) -> Result<Marker> {
