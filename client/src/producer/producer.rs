@@ -157,10 +157,11 @@ impl Producer {
                     partitions,
                 },
                 Err(missing) => {
+                    // For a topic that is new to this producer, the client's cached metadata comes first.
                     if missing != EnqueueError::UnknownTopic {
                         shared.cluster.invalidate(&record.topic);
+                        requested = true;
                     }
-                    requested = true;
                     // The box keeps the future of each record small.
                     match Box::pin(shared.learn(&record.topic)).await {
                         Ok(()) => continue,
