@@ -156,12 +156,20 @@ groups:
           runbook: docs/alerts.md#tidemarkrecordslost
 
       - alert: TidemarkNeedsAttention
-        expr: max by (job, kind) (tidemark_problems{kind!~"loss|route|restore|certificate|damage|disk|clock"}) > 0
+        expr: max by (job, kind) (tidemark_problems{kind!~"loss|route|restore|certificate|damage|disk|clock|dead-records"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.job }} has a problem of the kind {{ $labels.kind }}.'
           runbook: docs/alerts.md#tidemarkneedsattention
+
+      - alert: TidemarkDeadRecords
+        expr: max by (job) (tidemark_problems{kind="dead-records"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A queue of {{ $labels.job }} has dead records.'
+          runbook: docs/alerts.md#tidemarkdeadrecords
 
       - alert: TidemarkRouteFailing
         expr: max by (job) (tidemark_routes_failing) > 0

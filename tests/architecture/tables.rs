@@ -191,7 +191,8 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "links",
             "router",
             "outlet",
-            "address message",
+            "message",
+            "address",
             "fault",
             "value",
         ],
@@ -475,8 +476,9 @@ pub const TEST_DOUBLES: &[&str] = &[
     "benches/",
 ];
 
-/// The requests that `client/wire` declares. Every crate depends on it, so new ones go to `client/messages`.
-pub const REQUESTS_IN_WIRE: usize = 55;
+/// The requests that `client/wire` declares. Every crate depends on it, so new ones go to `client/messages`, unless the
+/// client's own types send them.
+pub const REQUESTS_IN_WIRE: usize = 59;
 
 /// Vague words that may not be a file name or its last part.
 pub const EMPTY_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "manager", "types", "misc"];

@@ -96,6 +96,8 @@ fn a_queue_reports_that_it_is_stuck_and_what_it_has_lost() {
     settle(&broker, "reject", &receive(&broker, 1));
     await_problem(&broker, "the queue \"q\" cannot write its dead letters");
     cli(&broker, "queue set q --dead-letters dlq.t").success();
+    await_problem(&broker, "the queue \"q\" has written dead letters");
+    cli(&broker, "queue purge q --dead --yes").success();
     await_health(&broker);
     expire(&broker, "t", 3);
     await_problem(&broker, "2 offsets of t-0 have left the log");

@@ -19,6 +19,7 @@ use tidemark_client::wire::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
         UpdateQueueStateRequest,
     },
+    queue_admin::{AcquireDeadRequest, ManageQueueRequest, PeekDeadRequest, REDRIVE, SurveyQueuesRequest},
     queue_links::{
         AcceptInTransactionRequest, AcquireRecordsRequest, PeekRecordsRequest, UpdateQueueTransactionRequest,
     },
@@ -60,7 +61,6 @@ pub fn alter_mirror(name: &str, action: i8) -> AlterMirrorsRequest {
 /// The cases of the APIs that only Tidemark has.
 pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
     let copy_id = admin.ask(&alter_mirror(COPY.1, CLAIM), 0).topics[0].topic_id;
-    let (queue, copy) = ((3, "jobs"), move || TopicPartitions { topic_id: copy_id, partitions: vec![0] });
     let mut cases = vec![
         case::<MirrorAppendRequest>(move |request, _| add(&mut request.partitions).topic_id = copy_id)
             .needs(WRITE, COPY),
@@ -94,6 +94,17 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         case::<OpenStreamRequest>(|request, _| request.purpose = TO_ALTER).needs(ALTER, CLUSTER),
         case::<OpenStreamRequest>(|request, _| (request.purpose, request.service) = (TO_SERVICE, "other/hmi".into()))
             .needs(ALTER, (2, "service.other.hmi")),
+        case::<DescribeReadinessRequest>(|_, _| {}),
+        case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
+    ];
+    cases.extend(queue_cases(copy_id));
+    cases.extend(administrators_cases());
+    cases
+}
+
+fn queue_cases(copy_id: Uuid) -> Vec<Case> {
+    let (queue, copy) = ((3, "jobs"), move || TopicPartitions { topic_id: copy_id, partitions: vec![0] });
+    vec![
         case::<ReceiveRecordsRequest>(move |request, _| {
             (request.group_id, request.lock_ms, request.topic) = (queue.1.into(), -1, copy())
         })
@@ -124,6 +135,23 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         })
         .needs(READ, queue)
         .needs(READ, COPY),
+        case::<ManageQueueRequest>(move |request, _| {
+            (request.group_id, request.topic_id, request.action) = (queue.1.into(), copy_id, REDRIVE)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<PeekDeadRequest>(move |PeekDeadRequest { peek, .. }, _| {
+            (peek.group_id, peek.topic_id, peek.cursors) = (queue.1.into(), copy_id, vec![Default::default()])
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<AcquireDeadRequest>(move |request, _| {
+            let receive = &mut request.acquire.receive;
+            (receive.group_id, receive.topic, receive.lock_ms) = (queue.1.into(), copy(), -1)
+        })
+        .needs(READ, queue)
+        .needs(READ, COPY),
+        case::<SurveyQueuesRequest>(|_, _| {}),
         case::<AcceptInTransactionRequest>(move |request, _| request.transaction.group_id = queue.1.into())
             .needs(CLUSTER_ACTION, CLUSTER)
             .needs(READ, queue),
@@ -145,11 +173,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
         })
         .needs(ALTER_CONFIGS, queue)
         .needs(WRITE, (2, "dlq.a")),
-        case::<DescribeReadinessRequest>(|_, _| {}),
-        case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
-    ];
-    cases.extend(administrators_cases());
-    cases
+    ]
 }
 
 fn administrators_cases() -> [Case; 25] {

@@ -22,6 +22,7 @@ mod mqtt;
 mod offsets;
 mod own_requests;
 mod progress;
+mod queues;
 mod quorum;
 mod quotas;
 mod reassignments;

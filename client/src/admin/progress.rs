@@ -66,7 +66,15 @@ impl Admin {
         action: i8,
         partitions: &[PartitionProgress],
     ) -> Result<i32, ClientError> {
-        let build = |_| ImportProgressRequest { group_id: group.to_owned(), action, partitions: partitions.to_vec() };
+        let fit = |one: &PartitionProgress, version| match StoredQueue::decode(&one.state).filter(|_| version == 0) {
+            Some(state) => PartitionProgress { state: state.without_dead().encode().into(), ..one.clone() },
+            None => one.clone(),
+        };
+        let build = |version| ImportProgressRequest {
+            group_id: group.to_owned(),
+            action,
+            partitions: partitions.iter().map(|one| fit(one, version)).collect(),
+        };
         self.of_group(group, RetryPolicy::Always, build, |_, one| outcome(one.error_code, None, one.removed_members))
             .await
     }

@@ -22,6 +22,7 @@
 mod consumer;
 mod heartbeat;
 mod lost_originals;
+mod manage;
 mod peek;
 #[allow(clippy::module_inception)]
 mod queue;

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tidemark_wire::{
+    queue_admin::{DeadKind, PeekDeadRequest},
     queue_links::{Attempt, PeekCursor, PeekRecordsRequest, PeekRecordsResponse},
     share::TopicPartitions,
 };
@@ -70,7 +71,14 @@ impl Peek {
                 cursors: partitions.into_iter().filter(|one| !self.limited.contains(one)).map(cursor).collect(),
             };
             asked.push(async move {
-                let mut response = queue.call(leader, Purpose::Fetch, &request, RESPONSE_WAIT + wait_max).await?;
+                let patience = RESPONSE_WAIT + wait_max;
+                let mut response = match queue.dead {
+                    Some(kind) => {
+                        let request = PeekDeadRequest { peek: request, is_expired: kind == DeadKind::Expired };
+                        queue.call(leader, Purpose::Fetch, &request, patience).await?.peeked
+                    }
+                    None => queue.call(leader, Purpose::Fetch, &request, patience).await?,
+                };
                 queue.check(response.found.error_code, response.found.error_message.take())?;
                 Ok((response.cursor.partition >= 0).then_some((leader, topic_id, response)))
             });

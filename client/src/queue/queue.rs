@@ -9,6 +9,7 @@ use futures_util::{
 use tidemark_wire::{
     Call,
     queue::{DescribeQueueRequest, FINISHED, HeldLock, QueueStatus, RETURN, SETTLED, SettleRecordsRequest},
+    queue_admin::DeadKind,
     share::TopicPartitions,
 };
 
@@ -39,6 +40,7 @@ pub struct Queue {
     pub(super) group: String,
     pub(super) topic: Arc<str>,
     pub(super) needs_committed: bool,
+    pub(super) dead: Option<DeadKind>,
 }
 
 /// The result for one receipt.
@@ -64,7 +66,7 @@ pub(super) fn milliseconds(duration: Duration) -> i32 {
 impl Queue {
     /// Sends no request.
     pub fn new(client: Client, group: &str, topic: &str) -> Self {
-        Self { client, group: group.to_owned(), topic: topic.into(), needs_committed: false }
+        Self { client, group: group.to_owned(), topic: topic.into(), needs_committed: false, dead: None }
     }
 
     /// Makes the leaders leave out the records of open and aborted transactions, whatever the group's setting is. They then do
@@ -72,6 +74,13 @@ impl Queue {
     #[must_use]
     pub fn committed(self) -> Self {
         Self { needs_committed: true, ..self }
+    }
+
+    /// Makes a [`Peek`](super::Peek) see and acquire the dead records of a kind instead of the waiting ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_dead(self, dead: Option<DeadKind>) -> Self {
+        Self { dead, ..self }
     }
 
     /// Returns the share group.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_wire::{
     queue::{ENTRIES_MAX, FROM_DEFAULT, RETURN, ReceiveRecordsRequest, WHOLE_TOKEN},
+    queue_admin::AcquireDeadRequest,
     queue_links::{AcquireRecordsRequest, Attempt},
     share::{FetchedPartition, GAP, RELEASE, TopicPartitions},
 };
@@ -101,7 +102,11 @@ impl Queue {
         // Giving up on a request that acquires would cost its records an attempt.
         let patience = if request.max_records == 0 { SILENT_AFTER } else { RESPONSE_WAIT };
         let patience = patience + Duration::from_millis(request.max_wait_ms as u64);
-        let response = if self.needs_committed {
+        let response = if self.dead.is_some() {
+            let request =
+                AcquireDeadRequest { acquire: AcquireRecordsRequest { receive: request, offsets: only.to_vec() } };
+            self.call(leader, Purpose::Fetch, &request, patience).await?.received
+        } else if self.needs_committed {
             let request = AcquireRecordsRequest { receive: request, offsets: only.to_vec() };
             self.call(leader, Purpose::Fetch, &request, patience).await?.received
         } else {

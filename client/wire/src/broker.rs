@@ -104,8 +104,11 @@ pub mod kind {
     pub const ROUTE: &str = "route";
     /// A certificate expires within two weeks, or cannot be reloaded.
     pub const CERTIFICATE: &str = "certificate";
-    /// A queue cannot write its dead letters.
+    /// A queue cannot write its dead letters, or is near a limit.
     pub const QUEUE: &str = "queue";
+    /// A queue has dead records.
+    #[doc(hidden)]
+    pub const DEAD_RECORDS: &str = "dead-records";
     /// Commands or their responses cannot be passed on.
     pub const DEVICES: &str = "devices";
     /// A copy does not follow its source.

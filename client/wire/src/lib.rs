@@ -19,6 +19,8 @@ pub mod continuation;
 #[doc(hidden)]
 pub mod controller_response;
 pub mod copy_history;
+#[doc(hidden)]
+pub mod dead_ranges;
 pub mod devices;
 pub mod direct;
 pub mod edge;
@@ -36,6 +38,8 @@ pub mod own_message;
 pub mod own_topics;
 pub mod progress;
 pub mod queue;
+#[doc(hidden)]
+pub mod queue_admin;
 pub mod queue_links;
 mod response;
 pub mod retries;

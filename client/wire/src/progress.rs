@@ -55,9 +55,9 @@ fields! {
 }
 
 exchanges! {
-    30130 "ExportQueue": ExportQueueRequest => ExportQueueResponse;
-    30131 "ImportProgress": ImportProgressRequest => ImportProgressResponse;
+    30130 "ExportQueue" up to 1: ExportQueueRequest => ExportQueueResponse;
+    30131 "ImportProgress" up to 1: ImportProgressRequest => ImportProgressResponse;
 }
 
-/// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 2] = [(ExportQueueRequest::KEY, 0, 0), (ImportProgressRequest::KEY, 0, 0)];
+/// Key, first and last version of each request. The states of version 0 list no dead records.
+pub const VERSIONS: [(i16, i16, i16); 2] = [(ExportQueueRequest::KEY, 0, 1), (ImportProgressRequest::KEY, 0, 1)];

@@ -1,6 +1,8 @@
 //! Appends on behalf of a caller. The records of all callers share batches.
 
-use tidemark_client::{ClientError, ProduceError, ProducerRecord, StampedRecord, Traffic, partition_by_key};
+use tidemark_client::{
+    ClientError, ProduceError, ProducerRecord, StampedRecord, Traffic, admin::NewTopic, partition_by_key,
+};
 use tidemark_record::dedup::{Gaps, Sequence, Stamp, Verdict};
 use tokio::time::sleep_until;
 
@@ -77,11 +79,20 @@ impl Access {
     /// # Errors
     /// [`AppendRefusal::NotCreated`].
     pub async fn find_or_create_with(&self, topic: &str, partitions: i32) -> Result<TopicView, AppendRefusal> {
-        if let Some(view) = self.cluster.broker.topic(topic) {
-            return Ok(view);
+        match self.cluster.broker.topic(topic) {
+            Some(view) => Ok(view),
+            None => self.create(NewTopic { partitions: Some(partitions), ..NewTopic::new(topic) }).await,
         }
-        let created = self.cluster.create_by(Some(&self.actor), topic, Some(partitions)).await;
-        created.map_err(|cause| AppendRefusal::NotCreated { topic: topic.to_owned(), cause })
+    }
+
+    /// Creates a missing topic, if a producer of this caller could.
+    ///
+    /// # Errors
+    /// [`AppendRefusal::NotCreated`].
+    #[doc(hidden)]
+    pub async fn create(&self, new: NewTopic) -> Result<TopicView, AppendRefusal> {
+        let topic = new.name.clone();
+        self.cluster.create_by(Some(&self.actor), new).await.map_err(|cause| AppendRefusal::NotCreated { topic, cause })
     }
 
     /// Like [`Self::permit`], for one message that a permission of the protocol's own allows. With `creates`, a missing
@@ -106,7 +117,7 @@ impl Access {
         let view = match self.cluster.broker.topic(&topic) {
             Some(view) => Ok(view),
             None if self.confinement().is_some() => self.cluster.create(&topic, None, &[]).await,
-            None => self.cluster.create_by((!creates).then_some(&self.actor), &topic, None).await,
+            None => self.cluster.create_by((!creates).then_some(&self.actor), NewTopic::new(&topic)).await,
         };
         match view {
             Ok(view) => Ok(Permit { topic, view }),

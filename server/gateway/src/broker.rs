@@ -12,6 +12,7 @@ use tidemark_client::{
     wire::{
         Secret,
         health::{HealthSource, Loss},
+        queue_admin::QueueReceiver,
     },
 };
 use tidemark_jobs::Runner;
@@ -120,6 +121,50 @@ pub trait LocalBroker: Send + Sync {
     /// Whether that level also allows AMQP and STOMP.
     fn has_messaging(&self) -> bool {
         true
+    }
+    /// Whether that level also allows stored queues and addresses.
+    #[doc(hidden)]
+    fn has_stored_queues(&self) -> bool {
+        false
+    }
+    /// Returns a value that is set on a topic itself.
+    #[doc(hidden)]
+    fn topic_setting(&self, _topic: &str, _key: &str) -> Option<String> {
+        None
+    }
+    /// Whether a topic has a setting of its own besides those of its address.
+    #[doc(hidden)]
+    fn has_chosen_settings(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Lists the topics on which a key is set.
+    #[doc(hidden)]
+    fn topics_with(&self, _key: &str) -> Vec<(String, TopicView)> {
+        Vec::new()
+    }
+    /// Whether a name differs from that of another topic only by dots and underscores, so that no topic can get it.
+    #[doc(hidden)]
+    fn collides(&self, _topic: &str) -> bool {
+        false
+    }
+    /// Returns a value that is set on a group itself.
+    #[doc(hidden)]
+    fn group_setting(&self, _group: &str, _key: &str) -> Option<String> {
+        None
+    }
+    /// Lists the queues that are stored for a topic.
+    #[doc(hidden)]
+    fn queues_of(&self, _topic: &str) -> Vec<String> {
+        Vec::new()
+    }
+    #[doc(hidden)]
+    fn is_queue_of(&self, _group: &str, _topic: &str) -> bool {
+        false
+    }
+    /// Shows a receiver to operators until the result is dropped.
+    #[doc(hidden)]
+    fn list_receiver(&self, _receiver: QueueReceiver) -> Box<dyn Send + Sync> {
+        Box::new(())
     }
     /// Returns a number that changes when a partition of a topic gets a leader.
     fn leader_epochs(&self, _topic: &str) -> i64 {

@@ -203,29 +203,27 @@ impl LocalCluster {
     /// # Errors
     /// The caller may not create it, or `auto.create.topics.enable` is off.
     pub fn create_for<'a>(&'a self, actor: &'a Actor, topic: &'a str) -> BoxFuture<'a, Result<TopicView, ClientError>> {
-        self.create_by(Some(actor), topic, None)
+        self.create_by(Some(actor), NewTopic::new(topic))
     }
 
     /// Without a caller, only the settings decide.
     pub(crate) fn create_by<'a>(
         &'a self,
         actor: Option<&'a Actor>,
-        topic: &'a str,
-        partitions: Option<i32>,
+        topic: NewTopic,
     ) -> BoxFuture<'a, Result<TopicView, ClientError>> {
-        let create = async move {
-            let replicas = match self.broker.auto_creation() {
-                AutoCreation::Off => return Err(failure(topic, KafkaError::UNKNOWN_TOPIC_OR_PARTITION)),
-                AutoCreation::WithDefaultReplicas => None,
-                AutoCreation::On => Some(self.replicas()),
+        Box::pin(async move {
+            let name = topic.name.clone();
+            let create = async {
+                let replication_factor = match self.broker.auto_creation() {
+                    AutoCreation::Off => return Err(failure(&name, KafkaError::UNKNOWN_TOPIC_OR_PARTITION)),
+                    AutoCreation::WithDefaultReplicas => None,
+                    AutoCreation::On => Some(self.replicas()),
+                };
+                create(self.broker.client_config(actor), NewTopic { replication_factor, ..topic }).await
             };
-            create(
-                self.broker.client_config(actor),
-                NewTopic { replication_factor: replicas, partitions, ..NewTopic::new(topic) },
-            )
-            .await
-        };
-        self.create_with(topic, actor.map_or("", |actor| &actor.principal), create).boxed()
+            self.create_with(&name, actor.map_or("", |actor| &actor.principal), create).await
+        })
     }
 
     /// Creates a compacted topic for the gateway's own state unless it exists.

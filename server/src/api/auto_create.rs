@@ -29,16 +29,16 @@ pub(super) async fn create(context: &RequestContext, topics: &[NewTopic]) -> Opt
 }
 
 async fn create_admitted(context: &RequestContext, topics: &[NewTopic]) -> Option<(String, String)> {
-    let refused: Vec<CreationFailure> = match context.broker.forward.clone() {
+    let refused: Vec<CreationFailure> = match context.broker.forward {
         None => {
             let created = context.broker.controller.create_topics(topics, false).await;
             let refused = topics.iter().zip(created).filter_map(|(topic, created)| Some((topic, created.err()?)));
             refused.map(|(topic, error)| (topic.name.clone(), error.error_code(), error.to_string())).collect()
         }
-        Some(forward) => {
+        Some(_) => {
             let wanted = topics.iter().map(creatable).collect();
             let request = CreateTopicsRequest::default().with_topics(wanted).with_timeout_ms(AUTO_CREATE_WAIT_MS);
-            match forwarded::create_topics(context, forward, &request).await {
+            match forwarded::ask_controller(context, &request, AUTO_CREATE_WAIT_MS).await {
                 Ok(response) => response.topics.into_iter().map(refusal).filter(|(_, code, _)| *code != 0).collect(),
                 Err(error) => vec![(topics.first().map_or(String::new(), |topic| topic.name.clone()), -1, error)],
             }

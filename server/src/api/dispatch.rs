@@ -49,6 +49,7 @@ use tidemark_wire::{
         DescribeQueueRequest, ReceiveRecordsRequest, RedriveRecordsRequest, SettleRecordsRequest,
         UpdateQueueStateRequest,
     },
+    queue_admin::{AcquireDeadRequest, ManageQueueRequest, PeekDeadRequest, SurveyQueuesRequest},
     queue_links::{
         AcceptInTransactionRequest, AcquireRecordsRequest, PeekRecordsRequest, UpdateQueueTransactionRequest,
     },
@@ -65,8 +66,8 @@ use super::{
     context::{BrokerServices, ConnectionInfo, RequestContext},
     forwarded::{ControllerRequest, WAIT_DEFAULT_MS},
     handlers::{
-        accept_in_transaction, acquire_records, add_offsets_to_txn, add_partitions_to_txn, add_raft_voter,
-        alter_client_quotas, alter_configs, alter_losses, alter_mirrors, alter_namespace,
+        accept_in_transaction, acquire_dead, acquire_records, add_offsets_to_txn, add_partitions_to_txn,
+        add_raft_voter, alter_client_quotas, alter_configs, alter_losses, alter_mirrors, alter_namespace,
         alter_partition_reassignments, alter_replica_log_dirs, alter_restore, alter_route, alter_share_group_offsets,
         alter_store, alter_user_scram_credentials, api_versions, compare_stamps, conditional_append,
         consumer_group_describe, consumer_group_heartbeat, continue_copy, create_acls, create_partitions,
@@ -79,12 +80,12 @@ use super::{
         export_metadata, export_queue, export_slices, fetch, find_coordinator, find_lost_originals, heartbeat,
         idempotent_append, import_progress, incremental_alter_configs, init_producer_id, join_group, leave_group,
         list_config_resources, list_groups, list_offsets, list_partition_reassignments, list_transactions,
-        manage_devices, manage_mqtt, manage_repair, metadata, mirror_append, note_damage, offset_commit, offset_delete,
-        offset_fetch, offset_for_leader_epoch, open_stream, pause_commits, peek_records, produce, purge_topic,
-        read_set_aside, receive_records, redrive_records, release_partitions, remove_raft_voter, report_mirrored,
-        restore_append, restore_slices, restore_topic, sasl_authenticate, sasl_handshake, settle_records,
-        share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat, skip_sequence,
-        streams_group_describe, streams_group_heartbeat, survey_store, sync_group, txn_offset_commit,
+        manage_devices, manage_mqtt, manage_queue, manage_repair, metadata, mirror_append, note_damage, offset_commit,
+        offset_delete, offset_fetch, offset_for_leader_epoch, open_stream, pause_commits, peek_dead, peek_records,
+        produce, purge_topic, read_set_aside, receive_records, redrive_records, release_partitions, remove_raft_voter,
+        report_mirrored, restore_append, restore_slices, restore_topic, sasl_authenticate, sasl_handshake,
+        settle_records, share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat, skip_sequence,
+        streams_group_describe, streams_group_heartbeat, survey_queues, survey_store, sync_group, txn_offset_commit,
         unregister_broker, update_features, update_queue_state, update_queue_transaction, write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
@@ -381,6 +382,10 @@ pub(super) static APIS: &[Api] = &[
     api!(NoteDamage, note_damage, NoteDamageRequest, within | _ | WAIT_DEFAULT_MS),
     api!(SurveyStore, survey_store, SurveyStoreRequest),
     api!(ManageRepair, manage_repair, ManageRepairRequest, within | _ | WAIT_DEFAULT_MS),
+    api!(ManageQueue, manage_queue, ManageQueueRequest),
+    api!(PeekDead, peek_dead, PeekDeadRequest),
+    api!(AcquireDead, acquire_dead, AcquireDeadRequest),
+    api!(SurveyQueues, survey_queues, SurveyQueuesRequest),
 ];
 
 impl Api {

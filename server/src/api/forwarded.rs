@@ -7,8 +7,8 @@ use std::{net::Ipv4Addr, pin::pin, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{
-    messages::{ApiKey, CreateTopicsRequest, CreateTopicsResponse},
-    protocol::{Decodable, Message},
+    messages::ApiKey,
+    protocol::{Decodable, Request},
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -196,19 +196,21 @@ pub(super) fn without_address(principal: Principal) -> ConnectionInfo {
     ConnectionInfo::new("".into(), 0, Ipv4Addr::UNSPECIFIED.into()).with_principal(principal)
 }
 
-/// Creates topics automatically, by a CreateTopics request with the broker's own principal.
-pub(super) async fn create_topics(
+/// Sends a request to the controller with the broker's own principal.
+pub(super) async fn ask_controller<R: Request>(
     context: &RequestContext,
-    forward: Arc<dyn Forward>,
-    request: &CreateTopicsRequest,
-) -> Result<CreateTopicsResponse, String> {
-    let version = <CreateTopicsRequest as Message>::VERSIONS.max;
+    request: &R,
+    timeout_ms: i32,
+) -> Result<R::Response, String> {
+    let version = R::VERSIONS.max;
     let frame = between_brokers::frame(request, version)?;
     let ValidRequest { api, body, .. } = ValidRequest::of(frame.clone()).map_err(|refusal| refusal.to_string())?;
     let context =
         RequestContext::new(&context.broker, Arc::new(without_address(Principal::broker())), (api.key, version), None);
-    let timeout_ms = request.timeout_ms;
-    let reply = ControllerRequest { api, context, forward, frame, body, timeout_ms }.response().await?;
+    let reply = match context.broker.forward.clone() {
+        Some(forward) => ControllerRequest { api, context, forward, frame, body, timeout_ms }.response().await?,
+        None => api.handle(&context, body)?.reply().await?,
+    };
     let Some(Part::Bytes(mut response)) = reply.parts.into_iter().next() else { return Err("no answer".into()) };
-    CreateTopicsResponse::decode(&mut response, version).map_err(|error| error.to_string())
+    R::Response::decode(&mut response, version).map_err(|error| error.to_string())
 }

@@ -86,6 +86,12 @@ impl LocalAccess {
         self.0.groups.share_settings(group).numbers.attempts_max
     }
 
+    /// Shows a receiver of AMQP or STOMP to operators until the result is dropped.
+    #[doc(hidden)]
+    pub fn list_receiver(&self, receiver: tidemark_wire::queue_admin::QueueReceiver) -> Box<dyn Send + Sync> {
+        Box::new(self.0.queues.list_receiver(receiver))
+    }
+
     /// Returns how long a topic keeps its records, unless it has no such limit.
     pub fn retention_ms(&self, topic: &str) -> Option<i64> {
         let settings = self.topic_settings(topic)?;

@@ -29,6 +29,7 @@ impl GroupShard {
         at: OperationContext<'_>,
     ) -> Result<PendingResponse<ConsumerHeartbeatResponse>, GroupError> {
         let id = request.group_id.clone();
+        self.displace_queue(&id, at)?;
         match self.groups.get(&id).map(|entry| &entry.group) {
             Some(GroupKind::Consumer(_)) => self.change(&id, at, |group, step| group.heartbeat(request, step)),
             None | Some(GroupKind::Classic(_)) if request.member_epoch == 0 => self.begin_consumer_group(request, at),

@@ -64,7 +64,8 @@ impl GroupContext {
     pub fn follow(&self, old: &Image, image: &Image) {
         self.topics.store(Arc::new(self.topics.load().renewed(image)));
         let has_same = |id: &i32| old.broker_configs(*id) == image.broker_configs(*id);
-        if std::ptr::eq(old.owner_configs(), image.owner_configs()) && [-1, self.broker_id].iter().all(has_same) {
+        let has_same_own = std::ptr::eq(old.owner_configs(), image.owner_configs());
+        if has_same_own && old.level() == image.level() && [-1, self.broker_id].iter().all(has_same) {
             return;
         }
         self.times.store(Arc::new(Times::of(image, self.broker_id, &self.config.consumer)));

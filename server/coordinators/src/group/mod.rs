@@ -52,7 +52,7 @@ pub use message::{
 };
 pub use name_pattern::name_pattern;
 pub use record::Partitions;
-pub use share::{PartitionId, ShareHeartbeat, ShareMember, ShareSettings, StoredStart};
+pub use share::{DeletedAt, PartitionId, ShareHeartbeat, ShareMember, ShareSettings, StoredStart};
 pub use share::{ShareGroupConfig, ShareNumbers};
 pub use streams::{StreamsError, StreamsHeartbeat};
 pub use streams::{StreamsGroupConfig, StreamsSettings};

@@ -136,7 +136,9 @@ impl GroupShard {
         at: OperationContext<'_>,
     ) {
         let id = request.group_id.clone();
-        let checked = self.refuse_share_group(&id, GroupError::InconsistentGroupProtocol);
+        let checked = self
+            .displace_queue(&id, at)
+            .and_then(|()| self.refuse_share_group(&id, GroupError::InconsistentGroupProtocol));
         if let Err(error) = checked.and_then(|()| self.become_classic(&id, at)) {
             let _ = sender.send(Err(error.into()));
             return;
@@ -209,6 +211,7 @@ impl GroupShard {
 
     /// Writes offsets; they are seen once they are committed.
     pub fn commit(&mut self, request: CommitOffsets, at: OperationContext<'_>) -> Result<PendingCommit, GroupError> {
+        self.displace_queue(&request.group_id, at)?;
         match self.groups.get(&request.group_id).map(|entry| &entry.group) {
             Some(GroupKind::Share(_)) => return Err(GroupError::GroupIdNotFound),
             Some(GroupKind::Consumer(group)) => group.check_commit(&request, at.config.offset_metadata_bytes_max)?,

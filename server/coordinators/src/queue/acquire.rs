@@ -35,15 +35,29 @@ pub struct Acquisition {
 }
 
 impl SharePartition {
-    /// Acquires the lowest available offsets.
+    /// Acquires the most urgent available offsets, and among those the lowest.
     pub(super) async fn acquire(&self, demand: &mut Demand) -> Result<Acquisition, QueueError> {
-        let mut found = Acquisition::default();
         if self.first_available()?.is_none() {
-            return Ok(found);
+            return Ok(Acquisition::default());
         } else if demand.records > 0 && !self.partition.confirm_leadership().await {
             // A leader that has been replaced would deliver records that its successor has finished.
             return Err(QueueError::NotLeader);
         }
+        let urgent = self.most_urgent(demand).await?;
+        if !urgent.is_empty() {
+            demand.only = urgent;
+            let found = self.acquire_lowest(demand).await;
+            demand.only.clear();
+            // They may all have been markers.
+            if !found.as_ref().is_ok_and(|found| found.ranges.is_empty()) {
+                return found;
+            }
+        }
+        self.acquire_lowest(demand).await
+    }
+
+    async fn acquire_lowest(&self, demand: &mut Demand) -> Result<Acquisition, QueueError> {
+        let mut found = Acquisition::default();
         for _ in 0..READS_MAX {
             match when_cached(|| self.with(|guarded, at| self.read(guarded, demand, &mut found, at))).await.flatten() {
                 Ok(true) if demand.records > 0 || !demand.has_acquired => tokio::task::coop::consume_budget().await,

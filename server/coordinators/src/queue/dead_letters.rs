@@ -47,9 +47,14 @@ impl SharePartition {
                 Ok(()) => Box::pin(self.write_batch(&unwritten)).await,
                 Err(error) => Err(error.to_string()),
             };
-            self.with(|guarded, _| {
+            self.with(|guarded, at| {
                 match &written {
-                    Ok(count) => guarded.states.letters_written(*count),
+                    Ok(count) => {
+                        guarded.states.letters_written(*count);
+                        if unwritten.letters.iter().any(|letters| letters.cause != Cause::Expired) {
+                            guarded.letter_ms = Some(at.now_ms);
+                        }
+                    }
                     Err(cause) if guarded.problem.as_ref() == Some(cause) => {}
                     Err(cause) => tracing::warn!(
                         group,

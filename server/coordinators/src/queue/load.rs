@@ -54,10 +54,13 @@ impl SharePartition {
 
     /// Returns `None` while a new leader does not know its high watermark.
     fn look_up(&self, start: OffsetSpec) -> Option<i64> {
-        let read_committed = self.reads_committed(&self.queues.groups.share_settings(&self.group_id));
+        let settings = self.queues.groups.share_settings(&self.group_id);
+        let read_committed = self.reads_committed(&settings);
         let find = |spec| self.partition.offset_for(spec, read_committed, -1).ok().map(|found| found.offset);
         let end_offset = find(OffsetSpec::Latest)?;
-        find(start).map(|offset| if offset < 0 { end_offset } else { offset })
+        let deleted_at = settings.deleted_at.0.get(&self.id()).filter(|_| !matches!(start, OffsetSpec::Latest));
+        let deleted_at = deleted_at.map(|offset| end_offset.min(*offset));
+        deleted_at.or_else(|| find(start)).map(|offset| if offset < 0 { end_offset } else { offset })
     }
 
     fn adopt(&self, stored: &QueueState) -> Result<(), QueueError> {
@@ -94,7 +97,9 @@ impl SharePartition {
             self.queues.count(&before, &states.counts);
         }
         states.returns = Returns::new(stored.owner as u64);
+        states.dead.returns = Returns::new(stored.owner as u64);
         let mut guarded = self.guarded.lock();
+        guarded.need = Some(states.need());
         (guarded.states, guarded.owner) = (states, stored.owner);
         Ok(())
     }

@@ -11,23 +11,27 @@
 //! coordinator. An acknowledgement is answered once a state that includes it is committed there.
 
 mod acquire;
+mod dead;
 mod dead_letters;
 mod error;
 mod examine;
+mod health;
 mod load;
 mod peek;
 mod poll;
+mod priority;
 mod queues;
 mod services;
 mod sessions;
 mod share_partition;
 mod states;
+mod survey;
 mod task;
 mod transaction;
 
 pub use acquire::Acquisition;
 pub use error::QueueError;
-pub use peek::peek;
+pub use peek::{peek, peek_at};
 pub use poll::Poll;
 pub use queues::Queues;
 pub use services::{DeadLetterLimits, QueueServices};

@@ -1,15 +1,16 @@
-//! Shows waiting records without acquiring them. The reader evaluates its selector itself, and then names the offsets.
+//! Shows waiting or dead records without acquiring them. The reader evaluates its selector itself, and then names the offsets.
 
 use std::sync::Arc;
 
 use futures_util::future::select_all;
 use tidemark_wire::{
+    queue_admin::DeadKind,
     queue_links::{PeekCursor, PeekRecordsRequest},
     share::FetchedPartition,
 };
 use tokio::time::Instant;
 
-use super::{QueueError, SharePartition, acquire::READ_OFFSETS_MAX};
+use super::{QueueError, SharePartition, acquire::READ_OFFSETS_MAX, dead};
 use crate::{
     os::cached::when_cached,
     partition::{FetchError, FetchWaiter},
@@ -22,18 +23,29 @@ type Peeked = Result<Option<(PeekCursor, FetchedPartition)>, QueueError>;
 
 /// Waits until a partition has records beyond its cursor. `queues` has one for each cursor of the request.
 pub async fn peek(queues: &[Arc<SharePartition>], request: &PeekRecordsRequest, deadline: Instant) -> Peeked {
+    peek_at(queues, request, None, deadline).await
+}
+
+/// Like [`peek`], for the dead records of a kind or else the waiting ones.
+#[doc(hidden)]
+pub async fn peek_at(
+    queues: &[Arc<SharePartition>],
+    request: &PeekRecordsRequest,
+    dead: Option<DeadKind>,
+    deadline: Instant,
+) -> Peeked {
     while !queues.is_empty() {
         let returned = select_all(queues.iter().map(|queue| Box::pin(queue.wakes_peeks.notified())));
         let seen: Vec<_> = queues.iter().map(|queue| queue.partition.high_watermark()).collect();
         for (queue, cursor) in queues.iter().zip(&request.cursors) {
-            if let Some(found) = when_cached(|| queue.peek(cursor, request)).await? {
+            if let Some(found) = when_cached(|| queue.peek(cursor, request, dead)).await? {
                 return Ok(Some(found));
             }
         }
         if Instant::now() >= deadline {
             break;
         }
-        let waiter = FetchWaiter::new(1);
+        let waiter = FetchWaiter::new(if dead.is_some() { usize::MAX } else { 1 });
         queues.iter().zip(&seen).for_each(|(queue, seen)| queue.partition.watch(&waiter, *seen));
         tokio::select! {
             biased;
@@ -48,17 +60,18 @@ pub async fn peek(queues: &[Arc<SharePartition>], request: &PeekRecordsRequest, 
 }
 
 impl SharePartition {
-    fn peek(&self, cursor: &PeekCursor, request: &PeekRecordsRequest) -> Peeked {
+    fn peek(&self, cursor: &PeekCursor, request: &PeekRecordsRequest, dead: Option<DeadKind>) -> Peeked {
         self.with(|guarded, at| {
             let (states, end_offset) = (&mut guarded.states, self.end_offset(at));
             states.follow_log_start(self.partition.log_start_offset());
-            let from = if request.browses { cursor.offset } else { states.returns.rewind(cursor.epoch, cursor.offset) };
-            let first = states.waiting(from..end_offset, request.browses).next();
-            let Some(start) = first.filter(|_| !self.partition.awaits_takeover()).map(|range| range.first_offset)
-            else {
-                return Ok(None);
+            let returns = if dead.is_some() { &states.dead.returns } else { &states.returns };
+            let from = if request.browses { cursor.offset } else { returns.rewind(cursor.epoch, cursor.offset) };
+            let first = match dead {
+                Some(_) => states.dead.available(from..end_offset, dead).next(),
+                None => states.waiting(from..end_offset, request.browses).next().map(|range| range.first_offset),
             };
-            let mut cursor = PeekCursor { epoch: states.returns.epoch, offset: start, ..*cursor };
+            let Some(start) = first.filter(|_| !self.partition.awaits_takeover()) else { return Ok(None) };
+            let mut cursor = PeekCursor { epoch: returns.epoch, offset: start, ..*cursor };
             let (mut found, mut records) =
                 (FetchedPartition { partition: cursor.partition, ..Default::default() }, Vec::new());
             if request.max_records <= 0 {
@@ -77,7 +90,11 @@ impl SharePartition {
                 let (before, offsets) =
                     (found.acquired.len(), start.max(batch.header.base_offset)..batch.header.next_offset());
                 cursor.offset = offsets.end;
-                if !batch.is_aborted && !batch.header.is_control() {
+                if dead.is_some() {
+                    let mut ranges = Vec::new();
+                    states.dead.available(offsets, dead).for_each(|offset| dead::note(&mut ranges, offset));
+                    found.acquired.extend(ranges);
+                } else if !batch.is_aborted && !batch.header.is_control() {
                     found.acquired.extend(states.waiting(offsets, request.browses));
                 }
                 if found.acquired.len() > before {

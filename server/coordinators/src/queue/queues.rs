@@ -8,14 +8,10 @@ use std::{
 };
 
 use tidemark_system::{Mutex, Random};
-use tidemark_wire::{
-    broker::{BrokerProblem, kind},
-    health::{HealthSource, Loss},
-    queue::{QueueCounts, QueueStatus},
-};
+use tidemark_wire::queue::{QueueCounts, QueueStatus};
 use tokio::sync::watch;
 
-use super::{PendingStore, QueueError, QueueServices, SharePartition, sessions::Sessions, states::ASIDE_MAX};
+use super::{PendingStore, QueueError, QueueServices, SharePartition, sessions::Sessions, survey::Receivers};
 use crate::{
     group::{GroupCoordinator, PartitionId},
     metrics::{Counter, Gauge, Registry},
@@ -34,6 +30,7 @@ pub struct Queues {
     pub(super) clock: Clock,
     pub(super) random: Random,
     pub(super) sessions: Mutex<Sessions>,
+    pub(super) receivers: Mutex<Receivers>,
     running: OnceLock<(Box<dyn QueueServices>, watch::Receiver<bool>)>,
     /// The partitions of each group, sorted by id.
     loaded: Mutex<HashMap<String, Vec<Arc<SharePartition>>>>,
@@ -77,8 +74,8 @@ impl Queues {
                 &[("state", state)],
             )
         });
-        let (sessions, running, loaded) = Default::default();
-        Arc::new(Self { partitions, groups, clock, random, sessions, running, loaded, finished, unfinished })
+        let (sessions, receivers, running, loaded) = Default::default();
+        Arc::new(Self { partitions, groups, clock, random, sessions, receivers, running, loaded, finished, unfinished })
     }
 
     /// Serves share partitions until `stop` is set. No task starts before the first is opened.
@@ -121,7 +118,13 @@ impl Queues {
             tokio::select! {
                 biased;
                 _ = stop.wait_for(|stop| *stop) => {}
-                Err(error) = queue.run(start) => queue.end(error),
+                Err(error) = queue.run(start) => {
+                    // A state that a mere look has not found may still have to be created.
+                    if error == QueueError::NotFound && start.is_some() {
+                        queue.partition.note_queue_need(&queue.group_id, queue.leader_epoch, None);
+                    }
+                    queue.end(error);
+                }
             }
         });
         Ok((queue.clone(), queue.pending(0, 0)))
@@ -137,9 +140,25 @@ impl Queues {
         }
     }
 
-    fn statuses(&self) -> impl Iterator<Item = (Arc<SharePartition>, QueueStatus)> {
-        let all: Vec<_> = self.loaded.lock().values().flatten().cloned().collect();
-        all.into_iter().filter_map(|queue| queue.status().ok().map(|status| (queue, status)))
+    pub(super) fn all(&self) -> Vec<Arc<SharePartition>> {
+        self.loaded.lock().values().flatten().cloned().collect()
+    }
+
+    /// Loads the stored queues that no worker has asked for, and creates their missing states. Returns whether there is any.
+    pub fn load_stored(self: &Arc<Self>) -> bool {
+        let Some(unloaded) = self.partitions.unloaded_queues() else { return false };
+        for (group, topic, partition) in unloaded {
+            let start = self.groups.share_settings(&group).start_or_earliest(self.clock.wall_ms());
+            // Until a load succeeds, the queue holds all records.
+            if let Ok((queue, _)) = self.open(&group, &topic, partition, Some(start)) {
+                queue.tell_need();
+            }
+        }
+        true
+    }
+
+    pub(super) fn statuses(&self) -> impl Iterator<Item = (Arc<SharePartition>, QueueStatus)> {
+        self.all().into_iter().filter_map(|queue| queue.status().ok().map(|status| (queue, status)))
     }
 
     /// Updates the gauges.
@@ -150,38 +169,6 @@ impl Queues {
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         }
         self.unfinished.iter().zip(sums).for_each(|(gauge, sum)| gauge.set(sum));
-    }
-}
-
-#[deny(clippy::missing_trait_methods)]
-impl HealthSource for Queues {
-    fn problems(&self) -> Vec<BrokerProblem> {
-        let stuck = self.statuses().filter_map(|(queue, status)| {
-            if status.unwritten_letters == 0 {
-                // A long backlog of one key is no problem.
-                let problem = status.problem.filter(|_| status.delayed > ASIDE_MAX / 2)?;
-                return Some(format!("the queue {:?} is held up in {}: {problem}", queue.group_id, queue.topic));
-            }
-            Some(format!(
-                "the queue {:?} cannot write its dead letters, and stops when too many wait: {}",
-                queue.group_id,
-                status.problem?.replace("set GROUP", &format!("set {}", queue.group_id.escape_debug()))
-            ))
-        });
-        stuck
-            .collect::<std::collections::BTreeSet<_>>()
-            .into_iter()
-            .map(|message| BrokerProblem::new(kind::QUEUE, message))
-            .collect()
-    }
-
-    fn losses(&self) -> Vec<Loss> {
-        let losing = self.statuses().filter(|(_, status)| status.counts.removed > 0).map(|(queue, status)| {
-            let (group, topic, partition, removed) = (&queue.group_id, &queue.topic, queue.id().1, status.counts.removed);
-            let message = format!("{removed} offsets of {topic}-{partition} have left the log before the queue {group:?} had finished them");
-            Loss::counted(format!("queue/{}", status.queue_id), removed, message)
-        });
-        losing.collect()
     }
 }
 

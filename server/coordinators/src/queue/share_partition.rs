@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     group::{PartitionId, ShareSettings},
-    partition::Partition,
+    partition::{Partition, QueueNeed},
 };
 
 /// How long a request waits for the coordinator. This is enough for an election.
@@ -55,6 +55,10 @@ pub(super) struct Guarded {
     pub empty: Range<i64>,
     /// Why dead letters cannot be written.
     pub problem: Option<String>,
+    /// When the last letter of a rejected or exhausted record was written.
+    pub letter_ms: Option<u64>,
+    /// What the committed state needs of the log, once that is loaded.
+    pub need: Option<QueueNeed>,
     /// The number of checks that were asked for.
     pub checks: u64,
     /// When the last exchange with the coordinator began.
@@ -207,10 +211,11 @@ impl SharePartition {
             settings,
             writes_letters,
         };
-        let (before, epoch) = ((guarded.states.sequence, guarded.checks), guarded.states.returns.epoch);
+        let before = (guarded.states.sequence, guarded.checks);
+        let epochs = [guarded.states.returns.epoch, guarded.states.dead.returns.epoch];
         guarded.states.tick(at);
         act(guarded, at);
-        if guarded.states.returns.epoch != epoch {
+        if [guarded.states.returns.epoch, guarded.states.dead.returns.epoch] != epochs {
             self.wakes_peeks.notify_waiters();
         }
         if (guarded.states.sequence, guarded.checks) != before {
@@ -227,6 +232,14 @@ impl SharePartition {
             self.wakes_timer.notify_one();
         }
         Ok(())
+    }
+
+    /// Tells the partition which records retention must keep if the queue has a hold.
+    pub(super) fn tell_need(&self) {
+        let guarded = self.guarded.lock();
+        if guarded.need.is_some() {
+            self.partition.note_queue_need(&self.group_id, self.leader_epoch, guarded.need);
+        }
     }
 
     pub(super) fn has_read_all(&self, guarded: &Guarded, at: Moment<'_>) -> bool {
@@ -313,10 +326,11 @@ impl SharePartition {
         self.with(|guarded, at| {
             guarded.states.follow_log_start(self.partition.log_start_offset());
             let status = guarded.states.status(self.end_offset(at));
-            QueueStatus {
-                problem: if status.unwritten_letters > 0 { guarded.problem.clone() } else { status.problem },
-                ..status
-            }
+            let problem = match status.unwritten_letters {
+                0 => status.problem.or_else(|| guarded.states.describe_locks(at)),
+                _ => guarded.problem.clone(),
+            };
+            QueueStatus { problem, ..status }
         })
     }
 }

@@ -11,6 +11,7 @@ use crate::partition::{FetchWaiter, OffsetSpec};
 /// How often a partition with unfinished records looks for expired ones and for changed settings.
 const BUSY_INTERVAL_MS: u64 = 2000;
 const IDLE_INTERVAL_MS: u64 = 60_000;
+const PROVISIONAL_CHECK_MS: u64 = 10_000;
 
 /// Counts a failure, and returns the pause before the next attempt.
 pub(super) fn pause(failures: &mut u32) -> Duration {
@@ -23,6 +24,7 @@ impl SharePartition {
     pub(super) async fn run(&self, start: Option<OffsetSpec>) -> Result<Infallible, QueueError> {
         let owner = Box::pin(self.load(start)).await?;
         let counts = self.guarded.lock().states.counts.clone();
+        self.tell_need();
         self.progress.send_modify(|progress| progress.stored = 0);
         tokio::select! {
             biased;
@@ -48,9 +50,9 @@ impl SharePartition {
                 let (sequence, start_offset) = (states.sequence, states.start_offset());
                 let state =
                     QueueState { owner, sequence, start_offset, records: records.into(), ..QueueState::default() };
-                Some((state, guarded.checks, states.counts.clone()))
+                Some((state, guarded.checks, states.counts.clone(), states.need()))
             });
-            let Some((state, checks, counts)) = due? else {
+            let Some((state, checks, counts, need)) = due? else {
                 self.wakes_store.notified().await;
                 continue;
             };
@@ -59,9 +61,15 @@ impl SharePartition {
                 Ok(_) => {
                     self.queues.count(&counted, &counts);
                     (counted, failures) = (counts, 0);
+                    self.guarded.lock().need = Some(need);
+                    self.tell_need();
                     self.progress.send_modify(|progress| (progress.stored, progress.checked) = (sequence, checks));
                 }
                 Err(QueueError::CoordinatorNotAvailable) => sleep(pause(&mut failures)).await,
+                Err(QueueError::NotFound) => {
+                    self.partition.note_queue_need(&self.group_id, self.leader_epoch, None);
+                    return Err(QueueError::Fenced);
+                }
                 Err(_) => return Err(QueueError::Fenced),
             }
         }
@@ -75,6 +83,10 @@ impl SharePartition {
             }
             let seen = self.partition.high_watermark();
             let (due_ms, watches_log) = self.with(|guarded, at| {
+                // A consumer group may have taken the name, and then nobody tells the leaders.
+                if at.settings.is_provisional && at.now_ms >= guarded.asked_ms + PROVISIONAL_CHECK_MS {
+                    (guarded.checks, guarded.asked_ms) = (guarded.checks + 1, at.now_ms);
+                }
                 guarded.states.follow_log_start(self.partition.log_start_offset());
                 let interval_ms =
                     if guarded.states.start_offset() < seen { BUSY_INTERVAL_MS } else { IDLE_INTERVAL_MS };

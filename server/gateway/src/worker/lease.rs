@@ -80,6 +80,12 @@ impl Lease {
         self.orders.take().map(|orders| orders.0.send(Order::End(self.number, ending, confirmation)));
     }
 
+    /// Whether this worker has given the lease.
+    #[doc(hidden)]
+    pub fn is_from(&self, worker: &Orders) -> bool {
+        self.orders.as_ref().is_some_and(|own| own.0.same_channel(&worker.0))
+    }
+
     /// Accepts the record.
     pub fn finish(self) {
         self.end(Ending::Accepted);

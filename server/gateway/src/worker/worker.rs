@@ -1,6 +1,7 @@
 //! Acquires the records of one topic for one share group, and hands them to this broker's members in turn.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, VecDeque},
     mem::{replace, take},
     sync::Arc,
@@ -9,9 +10,10 @@ use std::{
 
 use futures_util::future::OptionFuture;
 use tidemark_client::{
-    ClientError,
+    ClientError, Record,
     admin::OffsetSpec,
     queue::{Acknowledgement, Attempt, Peek, Queue, ReceiveOptions},
+    wire::queue_admin::{PRIORITY_HEADER, USUAL_PRIORITY, priority_of},
 };
 use tidemark_system::memory;
 use tokio::{
@@ -54,6 +56,11 @@ pub trait Consumers: Send + Sync + 'static {
     fn room(&self, member: &Self::Member, leases: usize, queue: &Queue) -> usize;
     /// Passes a message to a member, without waiting.
     fn deliver(&self, member: &Self::Member, message: Self::Message, lease: Lease);
+}
+
+fn priority(record: &Record) -> u8 {
+    let header = record.headers.iter().rfind(|header| header.name == PRIORITY_HEADER);
+    header.and_then(|header| header.value.as_deref()).map_or(USUAL_PRIORITY, priority_of)
 }
 
 impl LocalCluster {
@@ -252,6 +259,7 @@ impl<C: Consumers> Worker<C> {
         let regaining =
             self.queue.remove_repeated(&mut records, self.ledger.leases.values().map(|(lock, _)| *lock), LOCK);
         OptionFuture::from(regaining).await;
+        records.sort_by_cached_key(|(_, acquired)| Reverse(priority(&acquired.record)));
         for (receipt, acquired) in records {
             let (receipt, attempt) = (
                 (receipt, acquired.record.timestamp_ms),

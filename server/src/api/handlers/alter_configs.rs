@@ -12,7 +12,10 @@ use crate::{
         error_code::NONE,
         reply::HandlerAction,
         resource::{self, ResourceError},
-        share::letter_owner::{self, OWNER},
+        share::{
+            letter_owner::{self, OWNER},
+            stored_queue,
+        },
         topic::text,
     },
     controller::Resource,
@@ -65,6 +68,7 @@ fn parse(context: &RequestContext, resource: &AlterConfigsResource) -> Result<Re
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter();
     let named: Vec<_> = configs.clone().map(|config| (config.name.as_str(), config.value.as_deref())).collect();
+    stored_queue::check_change(context, &parsed, &named)?;
     let owner = letter_owner::after_change(context, &parsed, &named)?;
     let configs = configs.filter(|config| owner.is_none() || config.name.as_str() != OWNER);
     let configs = configs.map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));

@@ -17,6 +17,7 @@ use crate::{
         context::RequestContext,
         error_code::{ErrorCode, NONE},
         reply::{HandlerAction, Reply},
+        share::{ask_leaders, stored_queue},
     },
     metadata::Operation,
 };
@@ -53,9 +54,13 @@ pub(in crate::api) fn handle_newest(context: &RequestContext, request: DeleteGro
 
 async fn delete(context: &RequestContext, group: &str) -> Result<(), ResponseError> {
     context.authorize_group(Operation::Delete, group)?;
-    let queues: Vec<_> = context.broker.groups.share_starts(group).iter().flatten().map(|start| start.id).collect();
+    let starts = context.broker.groups.share_starts(group).unwrap_or_default();
+    if context.broker.groups.describe_share_group(group).is_ok_and(|(.., members)| members.is_empty()) {
+        stored_queue::before_deletion(context, group, &starts).await?;
+    }
     context.broker.groups.delete_group(group).await.map_err(|error| error.response_error())?;
     context.audit("group deleted", group);
-    crate::api::share::ask_leaders(&context.broker, group, &queues, false).await;
-    Ok(())
+    let ids = Vec::from_iter(starts.iter().map(|start| start.id));
+    ask_leaders(&context.broker, group, &ids, false).await;
+    stored_queue::after_deletion(context, group).await
 }

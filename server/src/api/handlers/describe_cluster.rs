@@ -83,6 +83,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_wire::backup::VERSIONS,
                     &tidemark_wire::queue::VERSIONS,
                     &tidemark_wire::queue_links::VERSIONS,
+                    &tidemark_wire::queue_admin::VERSIONS,
                     &tidemark_wire::health::VERSIONS,
                     &tidemark_wire::tiering::VERSIONS,
                     &tidemark_wire::undo::VERSIONS,

@@ -32,6 +32,7 @@ async fn export(context: &RequestContext, group_id: &str) -> Result<Vec<Partitio
     let (states, image) = (context.broker.groups.export_queue(group_id).await?, context.broker.controller.image());
     let shown = states.into_iter().filter_map(|((topic_id, partition), state)| {
         let topic = image.topic_by_id(topic_id).filter(|topic| context.may_describe_topic(&topic.name))?.name.clone();
+        let state = if context.version == 0 { state.without_dead() } else { state };
         Some(PartitionProgress { topic, partition, offset: state.start_offset(), state: state.encode().into() })
     });
     Ok(shown.collect())

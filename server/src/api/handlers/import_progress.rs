@@ -13,7 +13,7 @@ use crate::{
         reply::{HandlerAction, Reply},
         share::{self, ShareError},
     },
-    metadata::Operation,
+    metadata::{Format, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape = ImportProgressRequest::SHAPE;
@@ -54,7 +54,8 @@ async fn import(context: &RequestContext, request: &ImportProgressRequest) -> Re
             for (id, one) in ids.iter().zip(partitions) {
                 let state = Some(&one.state)
                     .filter(|state| state.len() <= STATE_BYTES_MAX)
-                    .and_then(|state| StoredQueue::decode(state));
+                    .and_then(|state| StoredQueue::decode(state))
+                    .map(|state| if image.allows(Format::ShareGroup, 1) { state } else { state.without_dead() });
                 groups
                     .import_queue(group_id, *id, &state.ok_or(ResponseError::InvalidRequest)?, *action == ADVANCE_QUEUE)
                     .await?;

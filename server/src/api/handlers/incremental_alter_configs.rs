@@ -21,7 +21,10 @@ use crate::{
         propagation,
         reply::HandlerAction,
         resource::{self, BROKER_LOGGER, ResourceError, check_logger_owner},
-        share::letter_owner::{self, OWNER},
+        share::{
+            letter_owner::{self, OWNER},
+            stored_queue,
+        },
         topic::text,
     },
     controller::{ConfigChange, ConfigOp, Resource},
@@ -157,6 +160,7 @@ fn parse(
     });
     let mut changes: Vec<_> = changes.collect::<Result<_, _>>()?;
     let named: Vec<_> = changes.iter().map(|change| (change.key.as_str(), change.value.as_deref())).collect();
+    stored_queue::check_change(context, &parsed, &named)?;
     if let value @ Some(_) = letter_owner::after_change(context, &parsed, &named)? {
         changes.retain(|change| change.key != OWNER);
         changes.push(ConfigChange { key: OWNER.to_owned(), op: ConfigOp::Set, value });

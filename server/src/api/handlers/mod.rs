@@ -1,6 +1,7 @@
 //! The request handlers: one file for each Kafka API. `dispatch` has the table that calls them.
 
 pub(super) mod accept_in_transaction;
+pub(super) mod acquire_dead;
 pub(super) mod acquire_records;
 pub(super) mod add_offsets_to_txn;
 pub(super) mod add_partitions_to_txn;
@@ -77,6 +78,7 @@ pub(super) mod list_partition_reassignments;
 pub(super) mod list_transactions;
 pub(super) mod manage_devices;
 pub(super) mod manage_mqtt;
+pub(super) mod manage_queue;
 pub(super) mod manage_repair;
 pub(super) mod metadata;
 pub(super) mod mirror_append;
@@ -87,6 +89,7 @@ pub(super) mod offset_fetch;
 pub(super) mod offset_for_leader_epoch;
 pub(super) mod open_stream;
 pub(super) mod pause_commits;
+pub(super) mod peek_dead;
 pub(super) mod peek_records;
 pub(super) mod produce;
 pub(super) mod purge_topic;
@@ -109,6 +112,7 @@ pub(super) mod share_group_heartbeat;
 pub(super) mod skip_sequence;
 pub(super) mod streams_group_describe;
 pub(super) mod streams_group_heartbeat;
+pub(super) mod survey_queues;
 pub(super) mod survey_store;
 pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;

@@ -101,11 +101,7 @@ pub(in crate::api) fn authorize_for_links(context: &RequestContext, group_id: &s
 
 /// Returns where a group begins in a partition that it has not read. `default` applies if the group has not chosen.
 pub(in crate::api) fn start_of(context: &RequestContext, group_id: &str, default: ShareStart) -> OffsetSpec {
-    match context.broker.groups.share_settings(group_id).start.unwrap_or(default) {
-        ShareStart::Earliest => OffsetSpec::Earliest,
-        ShareStart::Latest => OffsetSpec::Latest,
-        ShareStart::Ago(ms) => OffsetSpec::Timestamp(context.broker.clock.wall_ms().saturating_sub(ms).max(0)),
-    }
+    context.broker.groups.share_settings(group_id).start_or(default, context.broker.clock.wall_ms())
 }
 
 /// Lists the partitions of topics.

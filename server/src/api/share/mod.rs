@@ -7,6 +7,7 @@ mod leaders;
 pub(super) mod letter_owner;
 mod results;
 mod services;
+pub(super) mod stored_queue;
 
 pub(super) use access::{ShareError, authorize, authorize_for_links, ids, open, open_one, start_of};
 pub(super) use acknowledgements::{MEMBER_ID_LEN_MAX, acknowledge, session};

@@ -6,7 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, join},
+};
 use kafka_protocol::{
     ResponseError,
     messages::{
@@ -18,7 +21,10 @@ use tidemark_wire::{
     queue::{DEAD_LETTER_SETTINGS, QueueState, UpdateQueueStateRequest},
     queue_links::UpdateQueueTransactionRequest,
 };
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 use super::{leaders::inform_new_leaders, letter_owner};
 use crate::{
@@ -41,17 +47,32 @@ use crate::{
 
 /// How long another broker may take. The request is then sent again, perhaps to its successor.
 const WAIT: Duration = Duration::from_secs(6);
+/// How often a broker with stored queues looks for those that it must load.
+const LOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// New settings take effect within this time. It also keeps many changes from causing as many searches.
+const LOAD_PAUSE: Duration = Duration::from_millis(250);
 const PRODUCE_VERSION: i16 = 9;
 const STOPPED: &str = "the broker is stopping";
 
-/// Lets the broker serve share partitions. Returns the coordinator's background work, which sleeps without a timer
+/// Lets the broker serve share partitions. Returns the background work, which sleeps without a timer
 /// while there is no share group.
 pub(crate) fn serve_queues(
     broker: &Arc<BrokerServices>,
     stop: watch::Receiver<bool>,
 ) -> impl Future<Output = ()> + use<> {
     broker.queues.start(Box::new(Services(Arc::downgrade(broker))), stop);
-    inform_new_leaders(broker.groups.clone(), Arc::downgrade(broker))
+    let (queues, partitions) = (broker.queues.clone(), broker.partitions.clone());
+    let loading = async move {
+        loop {
+            if queues.load_stored() {
+                let _ = timeout(LOAD_INTERVAL, partitions.queue_configured()).await;
+            } else {
+                partitions.queue_configured().await;
+            }
+            sleep(LOAD_PAUSE).await;
+        }
+    };
+    join(loading, inform_new_leaders(broker.groups.clone(), Arc::downgrade(broker))).map(drop)
 }
 
 struct Services(Weak<BrokerServices>);

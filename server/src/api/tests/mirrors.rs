@@ -134,6 +134,7 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_wire::backup::VERSIONS,
             &tidemark_wire::queue::VERSIONS,
             &tidemark_wire::queue_links::VERSIONS,
+            &tidemark_wire::queue_admin::VERSIONS,
             &tidemark_wire::health::VERSIONS,
             &tidemark_wire::tiering::VERSIONS,
             &tidemark_wire::undo::VERSIONS,

@@ -37,6 +37,7 @@ pub enum Format {
     /// The kinds of internal frames in a segment.
     InternalFrame,
     /// The versions of the records of share groups in `__consumer_offsets`, and of their requests between brokers.
+    /// Version 1 stands for the states that list dead records, and for the settings of stored queues.
     ShareGroup,
     /// The versions of the rows in the topics of MQTT and of devices.
     DeviceState,
@@ -88,6 +89,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::Segment, 1..=2, 0),
     (Format::InternalFrame, 1..=6, 0),
     (Format::ShareGroup, 0..=0, 1),
+    (Format::ShareGroup, 1..=1, 3),
     (Format::DeviceState, 0..=0, 1),
     (Format::Messaging, 0..=0, 2),
     (Format::Tiering, 0..=0, 2),

@@ -24,6 +24,7 @@ use super::{
     defaults::Defaults,
     feature::{GROUP_VERSION, TIDEMARK_VERSION},
     format::Format,
+    queue_topics::{QueueTopics, StoredQueues},
     record::MetadataRecord,
     remote::{Remote, RemoteRecord},
     repair::Repair,
@@ -47,6 +48,7 @@ pub struct Image {
     broker_configs: BTreeMap<i32, BTreeMap<String, String>>,
     client_quotas: ListedMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
     owner_configs: Arc<BTreeMap<ConfigOwner, BTreeMap<String, String>>>,
+    queue_topics: QueueTopics,
     /// The features with a level above 0.
     feature_levels: BTreeMap<String, i16>,
     security: Security,
@@ -120,14 +122,7 @@ impl Image {
             MetadataRecord::ClientQuota { entity, key, value } => self.set_quota(entity, key, *value),
             MetadataRecord::FeatureLevel { name, level: 0 } => drop(self.feature_levels.remove(name)),
             MetadataRecord::FeatureLevel { name, level } => drop(self.feature_levels.insert(name.clone(), *level)),
-            MetadataRecord::OwnerConfig { owner, key, value } => {
-                let all = Arc::make_mut(&mut self.owner_configs);
-                let configs = all.entry(owner.clone()).or_default();
-                set(configs, key, value.as_deref());
-                if configs.is_empty() {
-                    all.remove(owner);
-                }
-            }
+            MetadataRecord::OwnerConfig { owner, key, value } => self.set_owner_config(owner, key, value.as_deref()),
             MetadataRecord::Route { name, route: Some(route) } => {
                 drop(Arc::make_mut(&mut self.routes).insert(name.clone(), route.clone()))
             }
@@ -425,6 +420,38 @@ impl Image {
     /// The settings of all consumer groups and metrics subscriptions that have any.
     pub fn owner_configs(&self) -> &BTreeMap<ConfigOwner, BTreeMap<String, String>> {
         &self.owner_configs
+    }
+
+    fn set_owner_config(&mut self, owner: &ConfigOwner, key: &str, value: Option<&str>) {
+        let all = Arc::make_mut(&mut self.owner_configs);
+        let configs = all.entry(owner.clone()).or_default();
+        let mut enter = |configs: &_, is_present| {
+            if let ConfigOwner::Group(group) = owner {
+                self.queue_topics.enter(group, configs, is_present);
+            }
+        };
+        enter(configs, false);
+        set(configs, key, value);
+        enter(configs, true);
+        if configs.is_empty() {
+            all.remove(owner);
+        }
+    }
+
+    /// Returns the queues that are stored for a topic.
+    #[doc(hidden)]
+    pub fn queues_of(&self, topic: &str) -> Option<&StoredQueues> {
+        self.queue_topics.0.get(topic)
+    }
+
+    /// Returns the topics whose stored queues differ in another image.
+    pub(crate) fn topics_with_other_queues<'a>(&'a self, other: &'a Self) -> Vec<&'a Arc<Topic>> {
+        if Arc::ptr_eq(&self.owner_configs, &other.owner_configs) {
+            return Vec::new();
+        }
+        let added = self.queue_topics.0.keys().filter(|name| other.queues_of(name).is_none());
+        let changed = other.queue_topics.0.keys().filter(|name| self.queues_of(name) != other.queues_of(name));
+        added.chain(changed).filter_map(|name| self.topic(name)).collect()
     }
 
     /// The client quotas by entity.

@@ -39,8 +39,8 @@ impl Partition {
         }
         self.check_free_space(bytes)?;
         // The readiness check passes 0 bytes. One full hold must not take the whole broker out of service.
-        if let Some(hold) = self.settings.load().hold.as_ref().filter(|_| bytes > 0) {
-            self.check_hold(hold, bytes)?;
+        if bytes > 0 {
+            self.check_holds(&self.settings.load(), bytes)?;
         }
         Ok(needed)
     }

@@ -81,7 +81,7 @@ impl Partition {
     async fn first_offset_kept_from_full_disk(&self) -> i64 {
         match self.when_disk_full() {
             WhenDiskFull::Keep | WhenDiskFull::Refuse => 0,
-            WhenDiskFull::Auto => when_cached(|| self.first_held_offset()).await,
+            WhenDiskFull::Auto => when_cached(|| self.first_kept_offset()).await,
             WhenDiskFull::DropOldest => i64::MAX,
         }
     }

@@ -3,7 +3,7 @@
 //! The reported offsets are part of the metadata, so every replica knows them and they survive a restart. DeleteRecords
 //! ignores the hold, because it is an operator's explicit decision.
 
-use super::{append::AppendError, partition::Partition};
+use super::{append::AppendError, partition::Partition, settings::PartitionSettings};
 use crate::{
     log::Log,
     metadata::{Topic, TopicSettings},
@@ -66,9 +66,20 @@ impl Hold {
 }
 
 impl Partition {
+    /// Refuses a producer's batch that a mirror's hold, a queue's hold or the end of an address has no room for.
+    pub(super) fn check_holds(&self, settings: &PartitionSettings, batch_bytes: usize) -> Result<(), AppendError> {
+        if settings.is_closing {
+            return Err(AppendError::Storage(
+                "the topic is being deleted as an unused address; tidemark.address.closing=false keeps it".to_owned(),
+            ));
+        }
+        settings.hold.iter().try_for_each(|hold| self.check_hold(hold, batch_bytes))?;
+        settings.queues.iter().try_for_each(|queues| self.check_queues(queues, batch_bytes))
+    }
+
     /// Applies `tidemark.hold.full` before a producer's batch is appended. A batch is always accepted if everything
     /// before it is mirrored. The refusal is retriable, like that of a full disk.
-    pub(super) fn check_hold(&self, hold: &Hold, batch_bytes: usize) -> Result<(), AppendError> {
+    fn check_hold(&self, hold: &Hold, batch_bytes: usize) -> Result<(), AppendError> {
         let mirrored = hold.mirrored_offset(self.partition_index());
         let allowed = hold.bytes_max.saturating_sub(batch_bytes as u64);
         // While the position of that offset is read from the disk, batches are accepted.
@@ -95,6 +106,11 @@ impl Partition {
     pub(super) fn first_held_offset(&self) -> i64 {
         let first = |hold: &Hold| self.replica.with_log(|log| hold.first_held_offset(log, self.partition_index()));
         self.settings.load().hold.as_ref().map_or(i64::MAX, |hold| first(hold).unwrap_or(0))
+    }
+
+    /// Returns the first offset that retention must keep for a mirror or a queue.
+    pub(super) fn first_kept_offset(&self) -> i64 {
+        self.first_held_offset().min(self.first_queued_offset())
     }
 
     /// Returns the last offset that a mirror has copied, or `i64::MAX` without a hold.

@@ -101,7 +101,7 @@ fn checked(records: &Bytes, settings: &PartitionSettings) -> Result<Vec<Validate
         check_header(&header, end)?;
         check_records(&header, &batch, settings)?;
         end = header.next_offset();
-        batches.push(ValidatedBatch { batch, header, log_append_time_ms: -1 });
+        batches.push(ValidatedBatch { batch, header, log_append_time_ms: -1, is_plain: false });
     }
     Ok(batches)
 }

@@ -44,8 +44,10 @@ mod offsets;
 #[allow(clippy::module_inception, reason = "the module's main type has the module's name")]
 mod partition;
 mod partitions;
+mod plain;
 mod presence;
 mod problems;
+mod queue_hold;
 mod reassignment;
 mod resolve;
 mod restored;
@@ -73,6 +75,7 @@ pub use leadership::{Follower, Leadership};
 pub use offsets::{FoundOffset, OffsetError, OffsetSpec};
 pub use partition::{Partition, ProducerDescription};
 pub use partitions::{LogDir, METADATA_LOG, PartitionSize, Partitions, PartitionsConfig};
+pub use queue_hold::{FullHold, QueueNeed};
 pub use settings::{CompressionSetting, PartitionSettings};
 pub use tiered::TierSettings;
 pub use validate::RecordErrors;

@@ -74,6 +74,8 @@ pub struct Partition {
     pub(super) handed_over: Mutex<Option<Instant>>,
     /// Whether groups and queues must wait for the work that the core knows to be finished.
     pub(super) awaits_takeover: AtomicBool,
+    pub(super) queue_needs: Mutex<super::queue_hold::QueueNeeds>,
+    pub(super) plain_from: Mutex<super::plain::PlainFrom>,
     pub(super) dedup: DedupSlot,
     pub(super) space_use: super::space::SpaceUse,
     /// Set only if the broker has a store.
@@ -132,6 +134,8 @@ impl Partition {
             leadership_cache: LeadershipCache::default(),
             handed_over: Mutex::default(),
             awaits_takeover: AtomicBool::new(false),
+            queue_needs: Mutex::default(),
+            plain_from: Mutex::default(),
             dedup: DedupSlot::default(),
             space_use: Default::default(),
             cache,
@@ -199,9 +203,7 @@ impl Partition {
         }
         if options.origin == AppendOrigin::Client {
             self.check_free_space(validated.batch.len())?;
-            if let Some(hold) = &settings.hold {
-                self.check_hold(hold, validated.batch.len())?;
-            }
+            self.check_holds(&settings, validated.batch.len())?;
         }
         let terms = ProducerConditions { foreign_before_ms: settings.foreign_before_ms(now_ms), ..options.terms };
         let condition = match options.origin {
@@ -221,7 +223,12 @@ impl Partition {
     ) -> Result<Append, AppendError> {
         let (batch, header) = (validated.batch.clone(), &validated.header);
         let (log_append_time_ms, leader_epoch) = (validated.log_append_time_ms, self.leader_epoch());
+        self.note_batch(validated.is_plain);
         let outcome = self.replica.propose(batch, header, condition, now_ms).inspect(|_| self.count_intake(header));
+        // The epoch may have changed in between.
+        if !validated.is_plain {
+            self.note_batch(false);
+        }
         Ok(match outcome? {
             ProposalOutcome::Appended(appending) => {
                 let placed = appended(&appending, log_append_time_ms, leader_epoch);
@@ -380,6 +387,7 @@ impl Partition {
     /// Applies new topic settings and wakes waiting fetches.
     pub(super) fn configure(&self, settings: Arc<PartitionSettings>) {
         self.replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
+        self.forget_queues(&settings);
         self.settings.store(settings);
         self.waiters.wake_fetches();
     }

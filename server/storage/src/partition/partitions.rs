@@ -114,6 +114,8 @@ pub struct Partitions {
     pub(super) cleaner: watch::Sender<CleanerConfig>,
     /// The logs whose compaction has failed. The lock is held during a compaction, because only one may run.
     pub(super) compaction_failures: tokio::sync::Mutex<FailureTimes>,
+    /// Says that a topic has stored queues.
+    pub(super) queue_configured: Notify,
     /// The largest segment that suits the disk.
     pub(super) segment_bytes_max: AtomicU32,
     /// The most that a volatile partition without `retention.bytes` keeps.
@@ -203,6 +205,7 @@ impl Partitions {
             cleaner: watch::Sender::new(config.cleaner),
             set_aside: off_runtime(|| SetAside::open(&storage, clock.clone())),
             retention_applied: Notify::new(),
+            queue_configured: Notify::new(),
             compaction_failures: Default::default(),
             segment_bytes_max: storage.free_space().sizes().segment_bytes().into(),
             volatile_bytes_max: AtomicU64::new(u64::MAX),
@@ -294,7 +297,7 @@ impl Partitions {
         let changed: Vec<_> = if (has_volatile && self.share_out_memory(new)) || defaults_changed {
             new.topics().collect()
         } else {
-            changes.iter().filter_map(|(_, new)| *new).collect()
+            changes.iter().filter_map(|(_, new)| *new).chain(new.topics_with_other_queues(old)).collect()
         };
         for topic in changed {
             let settings = Arc::new(self.settings_of(topic, new));

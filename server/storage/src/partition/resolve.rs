@@ -7,6 +7,7 @@ use tidemark_wire::{
     edge::PRIORITY,
     lifetime::{CLEANER, RETENTION_BYTES, RETENTION_MS, Rule},
     own_topics::{is_reserved, is_state},
+    queue_admin::ADDRESS_CLOSING,
 };
 
 use super::{Partitions, early::WhenDiskFull, settings::PartitionSettings};
@@ -66,6 +67,9 @@ impl Partitions {
         let announced = topic.offset_maps.values().filter(|map| settings.is_copy && map.announced_end > 0);
         settings.announced_ends = announced.map(|map| (map.partition, map.announced_end)).collect();
         settings.was_copy = topic.mirror.is_some() && !settings.is_copy;
+        settings.is_closing =
+            topic.configs.get(ADDRESS_CLOSING).is_some_and(|on| on.trim().eq_ignore_ascii_case("true"));
+        self.add_queues(&mut settings, topic, &resolved, image);
         if let Some(hold) = &mut settings.hold {
             hold.apply_metadata(topic);
             self.hold_configured.notify_one();

@@ -1,5 +1,5 @@
 //! Periodically deletes old records by time and by size. `log` finds the expired segments, `expiry_clock` checks the
-//! clock, and `hold` protects unmirrored records. A round may free disk space, so it also retries partitions that could
+//! clock, and `hold` and `queue_hold` protect records. A round may free disk space, so it also retries partitions that could
 //! not be created.
 
 use std::{sync::Arc, time::Duration};
@@ -90,7 +90,7 @@ impl Partition {
         let Some(start) = expired.max(self.settings.load().drops_tiered.then(|| self.local_start_offset())) else {
             return;
         };
-        let start = start.min(self.high_watermark()).min(when_cached(|| self.first_held_offset()).await);
+        let start = start.min(self.high_watermark()).min(when_cached(|| self.first_kept_offset()).await);
         if start > self.log_start_offset() {
             partitions.set_expired_aside(self, start, now_ms, aged_from).await;
             self.delete_before(start).await;

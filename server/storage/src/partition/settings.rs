@@ -5,7 +5,7 @@ use tidemark_record::Compression;
 use tidemark_system::memory::{self, Pool};
 use tidemark_wire::own_topics::OwnTopic;
 
-use super::{TierSettings, early::WhenDiskFull, hold::Hold};
+use super::{TierSettings, early::WhenDiskFull, hold::Hold, queue_hold::TopicQueues};
 use crate::{
     log::{CompactionConfig, LogConfig},
     metadata::{DamagedSlices, Topic, TopicSettings, TopicUndo, topic_config::BATCH_BYTES_MAX},
@@ -81,6 +81,12 @@ pub struct PartitionSettings {
     pub flush_ms: i64,
     /// `tidemark.hold.*`, if the topic holds records for a mirror.
     pub hold: Option<Hold>,
+    /// The queues that are stored for the topic.
+    #[doc(hidden)]
+    pub queues: Option<TopicQueues>,
+    /// `tidemark.address.closing`.
+    #[doc(hidden)]
+    pub is_closing: bool,
     /// The settings of tiering, if it is on.
     pub tier: Option<TierSettings>,
     /// Tiering is off with `remote.log.delete.on.disable`, so the records that are only in the store are deleted.
@@ -217,6 +223,8 @@ impl PartitionSettings {
             flush_messages: settings.flush_messages,
             flush_ms: settings.flush_ms,
             hold,
+            queues: None,
+            is_closing: false,
             log,
         }
     }

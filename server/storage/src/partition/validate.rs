@@ -16,6 +16,7 @@ use tidemark_record::{
 
 use super::{
     append::{AppendError, AppendOptions, AppendOrigin},
+    plain,
     settings::{CompressionSetting, PartitionSettings},
 };
 use crate::metadata::topic_config::BATCH_BYTES_MAX;
@@ -38,6 +39,8 @@ pub(super) struct ValidatedBatch {
     pub(super) header: BatchHeader,
     /// The broker's time where the topic uses it, else -1.
     pub(super) log_append_time_ms: i64,
+    /// Whether its records are known to have no header that a queue must obey.
+    pub(super) is_plain: bool,
 }
 
 /// A response lists at most this many records and only counts the rest. Kafka's message shows as many.
@@ -65,7 +68,8 @@ pub(super) fn validate(
     let bytes = only_batch(bytes, options)?;
     let header = checked(&bytes, header, settings, options)?;
     if options.origin == AppendOrigin::Coordinator {
-        return Ok(ValidatedBatch { batch: bytes, header, log_append_time_ms: NO_TIMESTAMP });
+        let is_plain = header.is_control();
+        return Ok(ValidatedBatch { batch: bytes, header, log_append_time_ms: NO_TIMESTAMP, is_plain });
     }
     client_rules(&header, settings, options)?;
     let seen = record_rules(&header, &bytes, settings, now_ms)?;
@@ -73,7 +77,7 @@ pub(super) fn validate(
         Some(RecordSummary { is_dense: false, .. }) => renumbered(&bytes, header, settings)?,
         _ => (bytes, header),
     };
-    rewritten(bytes, header, settings, seen.map(|seen| seen.max_timestamp), now_ms)
+    rewritten(bytes, header, settings, seen, now_ms)
 }
 
 /// Returns the single batch in the bytes. As in Kafka, an incomplete second batch is dropped.
@@ -190,6 +194,7 @@ struct RecordSummary {
     max_timestamp: i64,
     /// Offset deltas are 0, 1, 2, …
     is_dense: bool,
+    is_plain: bool,
 }
 
 /// Checks the records if the batch is uncompressed or a rule requires it, and returns their summary.
@@ -204,14 +209,13 @@ fn record_rules(
     let codec = header.compression().unwrap_or_default();
     if codec == Compression::None {
         let mut records = Records::new(payload, header.records_count);
+        let mut is_plain = true;
         let found = walk(header, settings, bounds.as_ref(), || {
-            records
-                .next()
-                .transpose()
-                .map(|record| record.as_ref().map(RecordOutline::from))
-                .map_err(|error| broken(&error))
+            let record = records.next().transpose().map_err(|error| broken(&error))?;
+            is_plain = is_plain && record.as_ref().is_none_or(plain::is_plain);
+            Ok(record.as_ref().map(RecordOutline::from))
         })?;
-        return records.finish().map(|()| Some(found)).map_err(|error| broken(&error));
+        return records.finish().map(|()| Some(RecordSummary { is_plain, ..found })).map_err(|error| broken(&error));
     }
     // Older versions of sarama leave the maximum at -1. Retention and lookups by time need it, so it is taken from the
     // records.
@@ -319,7 +323,7 @@ fn walk(
         );
         return Err(AppendError::InvalidRecord(RecordErrors { message, errors: keyless }));
     }
-    Ok(RecordSummary { max_timestamp, is_dense })
+    Ok(RecordSummary { max_timestamp, is_dense, is_plain: false })
 }
 
 /// Gives each record its own offset. Kafka does this only when it compresses; otherwise its consumers skip records
@@ -341,9 +345,10 @@ fn rewritten(
     bytes: Bytes,
     mut header: BatchHeader,
     settings: &PartitionSettings,
-    max_timestamp: Option<i64>,
+    seen: Option<RecordSummary>,
     now_ms: i64,
 ) -> Result<ValidatedBatch, AppendError> {
+    let max_timestamp = seen.map(|seen| seen.max_timestamp);
     let mut batch = bytes;
     if let CompressionSetting::Codec(codec, level) = settings.compression
         && header.compression() != Some(codec)
@@ -368,7 +373,7 @@ fn rewritten(
         batch = builder::sealed(header, batch.get(HEADER_LEN..).unwrap_or_default());
         header = BatchHeader::parse(&batch).map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
     }
-    Ok(ValidatedBatch { batch, header, log_append_time_ms })
+    Ok(ValidatedBatch { batch, header, log_append_time_ms, is_plain: seen.is_some_and(|seen| seen.is_plain) })
 }
 
 fn bad_timestamps(errors: Vec<(i32, String)>) -> AppendError {

@@ -69,7 +69,8 @@ impl Group {
         let kept = state.filter(|state| !state.is_reset);
         let stored = std::cell::LazyCell::new(|| kept.and_then(|state| decoded(state).ok()).unwrap_or_default());
         let is_applied = |one: &Accepted| {
-            one.stage == Stage::Committed && one.offsets.iter().all(|offset| stored.is_finished(*offset))
+            one.stage == Stage::Committed
+                && one.offsets.iter().all(|offset| stored.is_finished(*offset) && !stored.is_dead(*offset))
         };
         self.accepted_in(id).filter(|(_, one)| kept.is_none() || is_applied(one)).map(|(key, _)| *key).collect()
     }

@@ -6,14 +6,17 @@
 
 mod accepted;
 mod assign;
+mod deleted_at;
 mod group;
 mod members;
+mod provisional;
 mod record;
 mod requests;
 mod settings;
 mod transfer;
 
 pub(super) use accepted::AcceptedKey;
+pub use deleted_at::DeletedAt;
 pub(super) use group::Group;
 pub use group::{PartitionId, StoredStart};
 pub use members::{ShareHeartbeat, ShareMember};

@@ -6,11 +6,18 @@ use std::{
     sync::Arc,
 };
 
-use tidemark_wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS};
+use tidemark_wire::{
+    queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
+    queue_admin::{DELETED_AT, IMMEDIATE_RETRIES, PREFETCH_MAX, PROVISIONAL},
+};
 
-use crate::metadata::{
-    ConfigOwner, Image,
-    topic_config::{GROUP_KEYS, ShareStart},
+use super::DeletedAt;
+use crate::{
+    metadata::{
+        ConfigOwner, Format, Image,
+        topic_config::{GROUP_KEYS, ShareStart},
+    },
+    partition::OffsetSpec,
 };
 
 /// The broker's settings for share groups: `group.share.…`.
@@ -96,6 +103,14 @@ pub struct ShareSettings {
     /// Whether the topic is set to the empty name. A missing setting may only mean that this broker's metadata is behind.
     pub gives_up_letters: bool,
     pub copies_records: bool,
+    /// Whether the state lists the dead records that get no letter.
+    pub lists_dead: bool,
+    /// The number of failed attempts that no delay follows.
+    pub immediate_retries: i16,
+    /// The number of locked records that do not count against the limit of locks.
+    pub prefetch_max: i64,
+    pub deleted_at: DeletedAt,
+    pub is_provisional: bool,
 }
 
 impl ShareSettings {
@@ -109,6 +124,8 @@ impl ShareSettings {
             let [usual, min, max] = [config.usual, config.min, config.max].map(|numbers| numbers.values()[place]);
             value.and_then(|value| value.trim().parse::<i32>().ok()).map_or(usual, |value| value.min(max).max(min))
         };
+        let gives_up_letters = own.get(DEAD_LETTER_TOPIC).is_some_and(|name| name.trim().is_empty());
+        let has_own_limit = own.contains_key("share.partition.max.record.locks");
         Self {
             numbers: ShareNumbers::of_values(array::from_fn(bounded)),
             start: own.get("share.auto.offset.reset").and_then(|value| ShareStart::parse(value)),
@@ -120,14 +137,36 @@ impl ShareSettings {
             retry_delay_max_ms: number("tidemark.share.retry.delay.max.ms"),
             age_max_ms: Some(number("tidemark.share.record.age.max.ms") as i64).filter(|ms| *ms >= 0),
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC).to_owned()).filter(|name| !name.is_empty()),
-            gives_up_letters: own.get(DEAD_LETTER_TOPIC).is_some_and(|name| name.trim().is_empty()),
+            gives_up_letters,
+            lists_dead: !gives_up_letters,
+            immediate_retries: number(IMMEDIATE_RETRIES) as i16,
+            prefetch_max: if has_own_limit { 0 } else { number(PREFETCH_MAX) as i64 },
+            is_provisional: text(PROVISIONAL).eq_ignore_ascii_case("true"),
+            deleted_at: DeletedAt::parse(text(DELETED_AT)),
             copies_records: text("errors.deadletterqueue.copy.record.enable").eq_ignore_ascii_case("true"),
+        }
+    }
+
+    pub(crate) fn start_or_earliest(&self, now_ms: i64) -> OffsetSpec {
+        self.start_or(ShareStart::Earliest, now_ms)
+    }
+
+    /// Returns where the group begins in a partition that it has not read. `default` applies if it has not chosen.
+    pub fn start_or(&self, default: ShareStart, now_ms: i64) -> OffsetSpec {
+        match self.start.unwrap_or(default) {
+            ShareStart::Earliest => OffsetSpec::Earliest,
+            ShareStart::Latest => OffsetSpec::Latest,
+            ShareStart::Ago(ms) => OffsetSpec::Timestamp(now_ms.saturating_sub(ms).max(0)),
         }
     }
 
     /// Returns how long a record waits after this many failed attempts.
     pub fn delay_ms(&self, attempts: i16) -> u64 {
-        let grown = self.retry_delay_ms * self.retry_multiplier.powi(i32::from(attempts.min(100)) - 1);
+        if attempts <= self.immediate_retries {
+            return 0;
+        }
+        let delayed = i32::from(attempts - self.immediate_retries).min(100);
+        let grown = self.retry_delay_ms * self.retry_multiplier.powi(delayed - 1);
         grown.min(self.retry_delay_max_ms).max(self.retry_delay_ms) as u64
     }
 }
@@ -141,13 +180,18 @@ pub(in crate::group) struct SettingsByGroup {
 
 impl SettingsByGroup {
     pub fn of(image: &Image, config: &ShareGroupConfig) -> Self {
+        let resolve = |configs: &BTreeMap<String, String>| {
+            let mut settings = ShareSettings::resolve(configs, config);
+            settings.lists_dead &= image.allows(Format::ShareGroup, 1);
+            Arc::new(settings)
+        };
         let mut own = HashMap::new();
         for (owner, configs) in image.owner_configs() {
             if let ConfigOwner::Group(id) = owner {
-                own.insert(id.clone(), Arc::new(ShareSettings::resolve(configs, config)));
+                own.insert(id.clone(), resolve(configs));
             }
         }
-        Self { usual: Arc::new(ShareSettings::resolve(&BTreeMap::new(), config)), own }
+        Self { usual: resolve(&BTreeMap::new()), own }
     }
 
     pub fn get(&self, group_id: &str) -> Arc<ShareSettings> {

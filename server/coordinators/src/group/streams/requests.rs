@@ -28,6 +28,7 @@ impl GroupCoordinator {
         heartbeat.request.topology.iter().try_for_each(layout::check).map_err(StreamsError::InvalidTopology)?;
         let shard = self.named(id)?;
         let (answer, done) = shard.with(|active, at| {
+            active.displace_queue(id, at)?;
             active.change_streams(id, epoch == 0, at, |group, step| {
                 let response = group.heartbeat(&heartbeat, step)?;
                 Ok((response, if epoch < 0 { Vec::new() } else { group.layout.missing.clone() }))

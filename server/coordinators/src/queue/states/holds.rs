@@ -1,4 +1,5 @@
-//! Holds back the records that name a later time, and those whose key has another record in progress.
+//! Holds back the records that name a later time, and those whose key has another record in progress. It also knows the
+//! priorities.
 //!
 //! Nothing of this is stored. A new leader finds it again in the unfinished records.
 
@@ -9,6 +10,9 @@ use std::{
 
 use super::states::{Moment, RecordStates, Run, State};
 
+/// A record with a higher priority overtakes others only if it is among this many waiting ones.
+pub const LOOK_AHEAD: usize = 1000;
+
 /// What a record says about its delivery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
@@ -16,6 +20,8 @@ pub struct Conditions {
     pub key: Option<u64>,
     /// The time of its first delivery, while that is in the future.
     pub due_wall_ms: Option<i64>,
+    /// By how much its priority is above the usual one.
+    pub urgency: i8,
 }
 
 /// The conditions of the unfinished records.
@@ -26,6 +32,7 @@ pub(super) struct Holds {
     /// The setting with which they were read.
     orders_keys: bool,
     by_offset: BTreeMap<i64, Conditions>,
+    urgencies: BTreeMap<i64, i8>,
     by_time: BTreeSet<(i64, i64)>,
     /// A record joins the others of its key when its time has come.
     by_key: BTreeSet<(u64, i64)>,
@@ -55,6 +62,9 @@ impl Holds {
     }
 
     fn add(&mut self, offset: i64, conditions: Conditions) {
+        if conditions.urgency != 0 {
+            self.urgencies.insert(offset, conditions.urgency);
+        }
         match (conditions.due_wall_ms, conditions.key) {
             (Some(wall_ms), _) => drop(self.by_time.insert((wall_ms, offset))),
             (None, Some(key)) => {
@@ -90,6 +100,22 @@ impl RecordStates {
         }
     }
 
+    /// Returns the ascending offsets of the most urgent available records, or none if those are the first ones.
+    pub fn most_urgent(&self, count: usize) -> Vec<i64> {
+        let Holds { urgencies, examined_until, .. } = &self.holds;
+        if urgencies.is_empty() {
+            return Vec::new();
+        }
+        let waiting = self.waiting(0..*examined_until, false).flat_map(|one| one.first_offset..=one.last_offset);
+        let available = waiting.filter(|offset| self.holds.first_in(*offset..offset + 1).is_none());
+        let first = Vec::from_iter(available.take(LOOK_AHEAD));
+        let mut chosen = first.clone();
+        chosen.sort_by_cached_key(|offset| -urgencies.get(offset).copied().unwrap_or(0));
+        chosen.truncate(count);
+        chosen.sort_unstable();
+        if first.starts_with(&chosen) { Vec::new() } else { chosen }
+    }
+
     /// Gives a waiting record the state that its conditions call for.
     fn follow_hold(&mut self, offset: i64) {
         let offsets = offset..offset + 1;
@@ -105,7 +131,8 @@ impl RecordStates {
     /// Forgets finished records. The sequence number must include that change already.
     pub(super) fn drop_holds(&mut self, offsets: Range<i64>) {
         let holds = &mut self.holds;
-        for (offset, Conditions { key, due_wall_ms }) in holds.by_offset.extract_if(offsets, |_, _| true) {
+        holds.urgencies.extract_if(offsets.clone(), |_, _| true).for_each(drop);
+        for (offset, Conditions { key, due_wall_ms, .. }) in holds.by_offset.extract_if(offsets, |_, _| true) {
             if let Some(wall_ms) = due_wall_ms {
                 holds.by_time.remove(&(wall_ms, offset));
             } else if let Some(key) = key {
@@ -135,7 +162,7 @@ impl RecordStates {
         freed.sort_unstable();
         for offset in &freed {
             let key = holds.by_offset.remove(offset).and_then(|conditions| conditions.key);
-            holds.add(*offset, Conditions { key, due_wall_ms: None });
+            holds.add(*offset, Conditions { key, ..Conditions::default() });
         }
         while let Some((_, key)) = holds.ended_turns.pop_front_if(|(sequence, _)| *sequence <= at.stored_sequence) {
             holds.turns.remove(&key);

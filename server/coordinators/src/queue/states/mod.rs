@@ -4,7 +4,7 @@
 //!                  acquire            accept
 //! not delivered ───────────▶ Locked ─────────▶ finished, and counted
 //!                            ▲    │                ▲
-//!                    acquire │    │ release,       │ reject, last attempt, maximum age: with a dead letter
+//!                    acquire │    │ release,       │ reject, last attempt, maximum age: dead, with a letter or on the list
 //!                            │    ▼ lock expires   │
 //!                     Available ◀─ Delayed
 //! ```
@@ -12,7 +12,9 @@
 //! A record that must wait for its time or for its key is set aside as Scheduled or Behind, and later becomes Available.
 //! Only unfinished records take memory, as ranges of offsets. Their number is limited, and their distance is not.
 
+mod dead;
 mod holds;
+mod manage;
 mod offer;
 mod redrive;
 mod returns;
@@ -24,7 +26,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub(super) use holds::Conditions;
+pub(super) use holds::{Conditions, LOOK_AHEAD};
 pub use offer::Demand;
 pub(super) use offer::{ASIDE_MAX, Content, Span};
 pub(super) use redrive::LostOriginals;

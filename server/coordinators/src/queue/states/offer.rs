@@ -95,8 +95,9 @@ impl Demand {
 }
 
 impl RecordStates {
-    fn room(&self, at: Moment<'_>) -> i64 {
+    pub(super) fn room(&self, at: Moment<'_>) -> i64 {
         i64::from(at.settings.numbers.locks_max) - self.summary.in_flight
+            + self.summary.locked.min(at.settings.prefetch_max)
     }
 
     /// Returns the first offsets in a range that can be acquired now.
@@ -172,7 +173,7 @@ impl RecordStates {
         acquired: &mut Vec<AcquiredRange>,
         at: Moment<'_>,
     ) -> bool {
-        if self.withdrawn.contains(&demand.holder) {
+        if self.has_withdrawn(&demand.holder) {
             return false;
         }
         let is_complete = spans.iter().all(|span| self.offer_span(span, demand, acquired, at));

@@ -1,12 +1,14 @@
 //! Numbers dead letters, and makes their originals available again. A letter gets its number before it is written, so
 //! one that a new leader writes a second time is still redriven only once.
 
+use std::ops::Range;
+
 use tidemark_wire::queue::{APPENDED, LetterOrigin, RedriveRecordsResponse};
 
 use super::states::{RecordStates, Run, len};
 
 /// A redrive stops at this many ranges, because each write of the state repeats them all.
-const RUNS_MAX: usize = 20_000;
+pub(super) const RUNS_MAX: usize = 20_000;
 
 /// The letters whose offset may have another record now, because the log has lost its end.
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,6 +50,13 @@ impl RecordStates {
         lost.map(|letter| letter.number).collect()
     }
 
+    /// Makes finished records available.
+    pub(super) fn reopen(&mut self, offsets: &Range<i64>) {
+        let run = self.returned(Run { is_redriven: true, ..Run::available(offsets.clone()) });
+        self.replace(offsets, Some(run));
+        self.holds.examined_until = self.holds.examined_until.min(offsets.start);
+    }
+
     /// Gives the originals of letters a new set of attempts.
     pub fn redrive(&mut self, letters: &[LetterOrigin], log_start_offset: i64) -> RedriveRecordsResponse {
         let (mut result, next_number) =
@@ -63,10 +72,8 @@ impl RecordStates {
                 () => {
                     // After a reset, the record may be waiting already.
                     if offset < self.next_offset && self.run_at(offset).is_none() {
-                        let offsets = offset..offset + 1;
-                        let run = self.returned(Run { is_redriven: true, ..Run::available(offsets.clone()) });
-                        self.replace(&offsets, Some(run));
-                        self.holds.examined_until = self.holds.examined_until.min(offset);
+                        self.revive(offset..offset + 1);
+                        self.reopen(&(offset..offset + 1));
                     }
                     self.counts.redriven += 1;
                     result.redriven += 1;

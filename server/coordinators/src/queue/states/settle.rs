@@ -80,14 +80,12 @@ impl RecordStates {
                 }
                 Some(run) if run.is_held_by(&Holder::Token(token)) => {
                     self.apply(run.within(&(offset..offset + 1)), action, duration_ms, at);
-                    match self.receipts.front_mut() {
-                        _ if action == RENEW => {}
-                        Some(last) if is_same(last) && last.offsets.end == offset => last.offsets.end += 1,
-                        _ => {
-                            self.receipts.truncate(RECEIPTS_MAX - 1);
-                            self.receipts.push_front(Receipt { offsets: offset..offset + 1, token, action });
-                        }
-                    }
+                    self.remember(offset, token, action);
+                    SETTLED
+                }
+                _ if self.dead.is_held_by(offset, token) => {
+                    self.settle_dead(offset, action, duration_ms, at);
+                    self.remember(offset, token, action);
                     SETTLED
                 }
                 _ if self.receipts.iter().any(|receipt| is_same(receipt) && receipt.offsets.contains(&offset)) => {
@@ -101,9 +99,27 @@ impl RecordStates {
         Ok(results)
     }
 
+    fn remember(&mut self, offset: i64, token: i64, action: i8) {
+        match self.receipts.front_mut() {
+            _ if action == RENEW => {}
+            Some(last) if (last.token, last.action, last.offsets.end) == (token, action, offset) => {
+                last.offsets.end += 1
+            }
+            _ => {
+                self.receipts.truncate(RECEIPTS_MAX - 1);
+                self.receipts.push_front(Receipt { offsets: offset..offset + 1, token, action });
+            }
+        }
+    }
+
+    pub fn has_withdrawn(&self, holder: &Holder) -> bool {
+        self.withdrawn.contains(holder)
+    }
+
     /// Undoes a request whose response has not reached its worker. The request itself may still arrive.
     fn withdraw(&mut self, holder: Holder) {
         self.change_all(&mut |states, run| Some(if run.is_held_by(&holder) { states.returned(run) } else { run }));
+        self.dead.free(|taken| taken.token.is_some_and(|token| Holder::Token(token) == holder));
         self.withdrawn.truncate(WITHDRAWN_MAX - 1);
         self.withdrawn.push_front(holder);
     }
@@ -147,9 +163,12 @@ impl RecordStates {
                 ..run.within(&(offset..offset + 1))
             })
         };
-        for run in locks.iter().map(held).collect::<Option<Vec<_>>>().ok_or(QueueError::NotLocked)? {
+        let (dead, others): (Vec<_>, Vec<_>) =
+            locks.iter().partition(|lock| self.dead.is_held_by(lock.offset, lock.token));
+        for run in others.into_iter().map(held).collect::<Option<Vec<_>>>().ok_or(QueueError::NotLocked)? {
             self.replace(&run.offsets.clone(), Some(run));
         }
+        dead.into_iter().for_each(|lock| self.dead.lock(lock.offset, to, u64::MAX));
         self.tidy();
         Ok(())
     }

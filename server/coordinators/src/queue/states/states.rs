@@ -4,11 +4,13 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use tidemark_wire::queue::{QueueCounts, QueueStatus};
 
-use super::{ASIDE_MAX, LostOriginals, Returns, holds::Holds, settle::Receipt};
-use crate::group::ShareSettings;
+use super::{ASIDE_MAX, LostOriginals, Returns, dead::Dead, holds::Holds, settle::Receipt};
+use crate::{group::ShareSettings, partition::QueueNeed};
 
 const FULL: &str = "100,000 records wait for their time, for their key or for a matching selector, which is the limit of a \
                     partition; the next such record holds up those behind it, so give these records a topic of their own";
+const ALL_LOCKED: &str = "its receivers have as many unacknowledged records as tidemark.share.prefetch.max allows, and get \
+                          more when they acknowledge some";
 
 /// The owner of a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +87,8 @@ pub struct Letters {
 pub(super) struct Summary {
     /// The records that count against the limit of locks.
     pub in_flight: i64,
+    /// Those of them that are locked.
+    pub locked: i64,
     /// The other records, without the redriven ones.
     pub aside: i64,
     pub has_available: bool,
@@ -108,6 +112,7 @@ pub struct RecordStates {
     /// The letters below this number have been redriven.
     pub(super) redrive_number: i64,
     pub lost: LostOriginals,
+    pub dead: Dead,
     pub counts: QueueCounts,
     /// Rises with each change that must be stored.
     pub sequence: i64,
@@ -158,9 +163,15 @@ impl RecordStates {
         self.runs.first().map_or(self.next_offset, |run| run.offsets.start)
     }
 
+    pub fn need(&self) -> QueueNeed {
+        let unfinished = self.start_offset();
+        let letters = self.letters.iter().map(|letters| letters.offsets.start);
+        QueueNeed { unfinished, kept: letters.chain(self.dead.first_failed()).fold(unfinished, i64::min) }
+    }
+
     /// Returns when [`Self::tick`] has something to do.
     pub fn due_ms(&self) -> u64 {
-        self.summary.due_ms.unwrap_or(u64::MAX).min(self.holds.due_ms())
+        self.summary.due_ms.unwrap_or(u64::MAX).min(self.holds.due_ms()).min(self.dead.due_ms())
     }
 
     fn place_of(&self, offset: i64) -> usize {
@@ -208,6 +219,9 @@ impl RecordStates {
             } else if !run.is_redriven {
                 summary.aside += len(&run.offsets);
             }
+            if let State::Locked { .. } = run.state {
+                summary.locked += len(&run.offsets);
+            }
             match run.state {
                 State::Available => summary.has_available = true,
                 State::Scheduled | State::Behind => {}
@@ -250,6 +264,7 @@ impl RecordStates {
             Cause::Expired => &mut self.counts.expired,
         } += len(&letters.offsets);
         match self.letters.last_mut() {
+            _ if !at.writes_letters && at.settings.lists_dead => self.dead.add(letters),
             _ if !at.writes_letters => {}
             Some(last)
                 if (last.offsets.end, last.attempts, last.cause)
@@ -265,6 +280,7 @@ impl RecordStates {
     pub fn tick(&mut self, at: Moment<'_>) {
         self.tick_holds(at);
         if at.now_ms >= self.due_ms() {
+            self.dead.free(|taken| taken.until_ms <= at.now_ms);
             self.change_all(&mut |states, run| match run.state {
                 State::Locked { until_ms, .. } if until_ms <= at.now_ms => states.fail(run, None, at),
                 State::Delayed { until_ms } if until_ms <= at.now_ms => Some(states.returned(run)),
@@ -275,6 +291,7 @@ impl RecordStates {
 
     /// Counts the unfinished records below the log start as removed. A worker that has one may still finish it.
     pub fn follow_log_start(&mut self, log_start_offset: i64) {
+        self.forget_dead(0..log_start_offset);
         if self.start_offset() >= log_start_offset {
             return;
         }
@@ -300,6 +317,13 @@ impl RecordStates {
 
     pub fn unwritten_letters(&self) -> i64 {
         self.letters.iter().map(|letters| len(&letters.offsets)).sum()
+    }
+
+    /// Says that receivers wait because of their unacknowledged records.
+    pub fn describe_locks(&self, at: Moment<'_>) -> Option<String> {
+        let is_full =
+            at.settings.prefetch_max > 0 && self.summary.locked > at.settings.prefetch_max && self.room(at) <= 0;
+        is_full.then(|| ALL_LOCKED.to_owned())
     }
 
     /// Counts the records in each state. `end_offset` follows the last record that the group may read.

@@ -37,6 +37,8 @@ impl RecordStates {
             lost_originals: [self.lost.below_number, self.lost.from_offset],
             unfinished: unfinished.collect(),
             letters: self.letters.iter().map(unwritten).collect(),
+            dead: self.dead.ranges.clone(),
+            forgotten_dead: self.dead.forgotten,
         };
         stored.encode()
     }
@@ -50,7 +52,12 @@ impl RecordStates {
             Self { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, ..Self::default() };
         [states.lost.below_number, states.lost.from_offset] = stored.lost_originals;
         let passed_ms = (wall_ms.max(0) - stored.written_ms).max(0);
+        states.dead.ranges = stored.dead;
+        states.dead.forgotten = stored.forgotten_dead;
+        // A promotion or a restore may have made dead records unfinished.
+        states.revive(next_offset..i64::MAX);
         for Unfinished { offsets, failures, is_redriven, delay_ms } in stored.unfinished {
+            states.revive(offsets.clone());
             let state = match delay_ms.min(DELAY_MS_MAX.into()) - passed_ms {
                 ..=0 => State::Available,
                 left_ms => State::Delayed { until_ms: now_ms + left_ms as u64 },
@@ -73,6 +80,7 @@ impl RecordStates {
     /// Begins delivery anew at an offset. The counts and the unwritten letters stay.
     pub fn reset(&mut self, offset: i64) {
         (self.next_offset, self.batch_epoch, self.runs) = (offset, None, Vec::new());
+        self.revive(offset..i64::MAX);
         self.sequence += 1;
         self.tidy();
     }
@@ -85,6 +93,7 @@ impl RecordStates {
         let earlier = if self.lost.below_number > self.redrive_number { self.lost.from_offset } else { i64::MAX };
         (self.lost.below_number, self.lost.from_offset) =
             (self.letter_number + self.unwritten_letters(), end_offset.min(earlier));
+        self.forget_dead(end_offset..i64::MAX);
         self.keep_only(&(0..end_offset));
     }
 }

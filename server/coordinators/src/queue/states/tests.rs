@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tidemark_system::Random;
 use tidemark_wire::{
     queue::{HeldLock, LetterOrigin, QueueCounts, RETURN, SETTLED},
+    queue_admin::ManageQueueResponse,
     share::{ACCEPT, AcknowledgedRange, REJECT, RELEASE, RENEW},
 };
 
@@ -38,6 +39,9 @@ struct World {
     dying: Vec<i64>,
     letters: Vec<LetterOrigin>,
     redriven: usize,
+    /// The dead offsets of a queue without letters, and whether each has failed rather than expired.
+    listed: BTreeMap<i64, bool>,
+    forgotten: i64,
 }
 
 fn settings() -> ShareSettings {
@@ -50,6 +54,7 @@ impl World {
         settings.numbers.attempts_max = random.between(1, 6) as i32;
         (settings.numbers.locks_max, settings.numbers.lock_ms) = (random.between(4, 60) as i32, LOCK_MS as i32);
         settings.retry_delay_ms = (random.below(2) * 10) as f64;
+        settings.lists_dead = seed.is_multiple_of(2);
         let (log, model, counts, dying, letters) = Default::default();
         Self {
             random,
@@ -64,6 +69,8 @@ impl World {
             dying,
             letters,
             redriven: 0,
+            listed: BTreeMap::new(),
+            forgotten: 0,
         }
     }
 
@@ -75,9 +82,49 @@ impl World {
                 wall_ms: self.now_ms as i64,
                 stored_sequence: self.stored_sequence,
                 settings: &self.settings,
-                writes_letters: true,
+                writes_letters: !self.settings.lists_dead,
             },
         )
+    }
+
+    fn die(&mut self, offset: i64, has_failed: bool) {
+        if self.settings.lists_dead { _ = self.listed.insert(offset, has_failed) } else { self.dying.push(offset) }
+    }
+
+    /// An operator, or a receiver of dead records, acts on a range.
+    fn manage(&mut self, token: i64) {
+        let start = self.random.between(self.log_start as u64, self.states.next_offset as u64) as i64;
+        let offsets = start..(start + self.random.between(1, 12) as i64).min(self.log.len() as i64 * BATCH);
+        let (mut result, action) = (ManageQueueResponse::default(), self.random.below(4));
+        if action == 0 {
+            let unseen = (offsets.end - self.states.next_offset).max(0);
+            self.states.delete_waiting(offsets.clone(), &mut result);
+            let count = self.model.extract_if(offsets, |_, entry| entry.holder.is_none()).count() as i64 + unseen;
+            self.counts.skipped += count;
+            return assert_eq!(result.changed, count);
+        }
+        let dead = Vec::from_iter(self.listed.extract_if(offsets.clone(), |_, _| true).map(|(offset, _)| offset));
+        assert!(self.states.dead.available(offsets.clone(), None).eq(dead.iter().copied()));
+        self.counts.redriven += dead.len() as i64;
+        match action {
+            1 => {
+                self.states.redrive_dead(offsets, &mut result);
+                self.model.extend(dead.iter().map(|offset| (*offset, Entry::default())));
+            }
+            2 => {
+                self.states.delete_dead(offsets, &mut result);
+                self.counts.skipped += dead.len() as i64;
+            }
+            _ => {
+                dead.iter().for_each(|offset| self.states.dead.lock(*offset, token, u64::MAX));
+                self.states.delete_dead(offsets, &mut result);
+                let locks = Vec::from_iter(dead.iter().map(|offset| HeldLock { offset: *offset, token }));
+                self.run(|states, at| states.settle(&locks, ACCEPT, None, at)).unwrap();
+                self.counts.accepted += dead.len() as i64;
+                return assert_eq!((result.changed, result.in_progress), (0, dead.len() as i64));
+            }
+        }
+        assert_eq!(result.changed, dead.len() as i64);
     }
 
     fn in_flight(&self) -> usize {
@@ -108,7 +155,7 @@ impl World {
                 Content::Hidden | Content::Nothing => self.counts.skipped += 1,
                 Content::Old => {
                     self.counts.expired += 1;
-                    self.dying.push(offset);
+                    self.die(offset, false);
                 }
             }
         }
@@ -149,7 +196,7 @@ impl World {
             }
             _ => {
                 *if action == REJECT { &mut self.counts.rejected } else { &mut self.counts.exhausted } += 1;
-                return self.dying.push(offset);
+                return self.die(offset, true);
             }
         }
         self.model.insert(offset, entry);
@@ -223,6 +270,7 @@ impl World {
                 self.run(|states, at| states.release_all(&Holder::Token(token), at));
                 self.locked(|holder, _| holder == token).into_iter().for_each(|offset| self.apply(offset, RELEASE));
             }
+            15 | 16 if self.settings.lists_dead => self.manage(token),
             15 => {
                 self.states.redrive(&self.letters, self.log_start);
                 for letter in self.letters[self.redriven..].iter().filter(|letter| letter.offset >= self.log_start) {
@@ -240,6 +288,10 @@ impl World {
         self.model.retain(|offset, entry| *offset >= self.log_start || entry.holder.is_some());
         self.counts.removed += (before - self.model.len()) as i64 + (self.log_start - self.states.next_offset).max(0);
         self.states.follow_log_start(self.log_start);
+        self.forgotten +=
+            self.listed.extract_if(..self.log_start, |_, _| true).filter(|(_, failed)| *failed).count() as i64;
+        assert!(self.states.dead.available(0..end, None).eq(self.listed.keys().copied()));
+        assert_eq!(self.states.dead.forgotten, self.forgotten);
         let (status, counts) = (self.states.status(end), &self.counts);
         let delayed =
             self.model.values().filter(|entry| entry.holder.is_none() && entry.until_ms > self.now_ms).count();
@@ -346,8 +398,8 @@ fn keys_keep_their_order_and_no_record_comes_early() {
         let log: Vec<_> = (0..END)
             .map(|_| match random.below(6) {
                 0 => Conditions::default(),
-                1 => Conditions { key: None, due_wall_ms: Some(random.below(400) as i64) },
-                key => Conditions { key: Some(key), due_wall_ms: None },
+                1 => Conditions { due_wall_ms: Some(random.below(400) as i64), ..Conditions::default() },
+                key => Conditions { key: Some(key), ..Conditions::default() },
             })
             .collect();
         let (mut stored, mut locks, mut last) = (world.states.encode(0, 0), Vec::new(), BTreeMap::new());
@@ -376,7 +428,7 @@ fn keys_keep_their_order_and_no_record_comes_early() {
                         (Span { offsets: 0..END, content: Content::Records, batch_epoch: 0 }, Vec::new());
                     world.run(|states, at| states.offer(&[span], &mut demand, &mut acquired, at));
                     for offset in acquired.iter().flat_map(|range| range.first_offset..=range.last_offset) {
-                        let Conditions { key, due_wall_ms } = log[offset as usize];
+                        let Conditions { key, due_wall_ms, .. } = log[offset as usize];
                         assert!(
                             due_wall_ms <= Some(world.now_ms as i64) && demand.first_wanted(offset) == Some(offset)
                         );

@@ -84,6 +84,17 @@ pub(super) const AMQP: &[BrokerSetting] = &[
         "The rules that give [addresses](amqp.md#addresses) other names, separated by commas. All brokers need the \
          same rules.")
         .flag("--amqp-map RULE").added_later(),
+    setting("tidemark.amqp.routing", String, Some("log"),
+        "With `log`, every queue and subscription of an address gets all its messages. `artemis` selects \
+         [the routing of Artemis](amqp.md#routing-as-in-artemis). All brokers need the same value.")
+        .valid(OneOf(&["log", "artemis"])).added_later(),
+    setting("tidemark.amqp.unused.ms", Long, Some("60000"),
+        "How long an address that has never had a message may be unused until it is deleted. -1 means for ever.")
+        .valid(Min(-1)).added_later(),
+    setting("tidemark.amqp.auto.delete", String, Some(""),
+        "The names of new addresses that are deleted with their messages when they are unused, separated by commas. `*` \
+         stands for any text, and `?` for one character.")
+        .added_later(),
     setting("tidemark.amqp.login.required", String, Some("auto"),
         "Whether a client must log in. `auto` means the same as for HTTP.")
         .valid(OneOf(&["auto", "true", "false"])).added_later(),

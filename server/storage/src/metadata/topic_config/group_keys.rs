@@ -78,12 +78,19 @@ pub static GROUP_KEYS: &[TopicKey] = &[
     acting(number("streams.num.standby.replicas", "group.streams.num.standby.replicas", "0", Constraint::Range(0, 2), "copies of each task's state")),
     TopicKey { broker_key: Some("group.streams.rack.aware.assignment.tags"), ..own("streams.rack.aware.assignment.tags", List, "", Constraint::Any, "the client tags in which a standby task should differ from its active task") },
     acting(number("streams.session.timeout.ms", "group.streams.session.timeout.ms", "45000", SESSION_TIMEOUTS, SESSION_TIMEOUT)),
+    own("tidemark.share.address", String, "", Constraint::Any, "the address for which AMQP or STOMP has stored the queue; the broker sets it"),
     own("tidemark.share.dead.letters.owner", String, "", Constraint::Any, "the address and the principal that chose the dead letters; the broker sets it"),
+    own("tidemark.share.deleted.at", String, "", Constraint::Any, "the offsets at which the queue of an address begins again after its deletion; the broker sets it"),
+    own("tidemark.share.hold", String, "off", Constraint::OneOf(&["off", "release", "refuse"]), "whether retention spares the unfinished records in the queue's topics, and what happens at their tidemark.hold.bytes"),
     own("tidemark.share.ordered.keys", Boolean, "false", Constraint::Any, "whether only the first unfinished record of each key is delivered"),
+    own("tidemark.share.prefetch.max", Int, "0", Constraint::Range(0, 100_000), "how many locked records of a partition do not count against the default limit of locks"),
+    own("tidemark.share.provisional", Boolean, "false", Constraint::Any, "whether a consumer group may take the name of a queue that has had only senders; the broker sets it"),
     own("tidemark.share.record.age.max.ms", Long, "-1", Constraint::Min(-1), "the age at which a record expires, or -1"),
     own("tidemark.share.retry.delay.max.ms", Int, "900000", DELAYS, "the value up to which the delay grows"),
     own("tidemark.share.retry.delay.ms", Int, "0", DELAYS, "how long a record waits after its first failed attempt"),
+    own("tidemark.share.retry.immediate", Int, "0", Constraint::Range(0, 100), "how many failed attempts no delay follows"),
     own("tidemark.share.retry.multiplier", Double, "2", Constraint::Any, "the factor by which the delay grows with each attempt"),
+    own("tidemark.share.topics", List, "", Constraint::Any, "the topics in which the queue exists even without a worker"),
 ];
 
 /// The keys of metrics subscriptions, sorted by name.

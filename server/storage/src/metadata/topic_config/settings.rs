@@ -271,6 +271,7 @@ mod tests {
             key.valid == Constraint::Replicas
                 || key.name == tidemark_wire::queue::TAKES_DEAD_LETTERS
                 || key.name.starts_with("tidemark.link.")
+                || key.name.starts_with("tidemark.address.")
         };
         for key in TOPIC_KEYS.iter().filter(|key| key.acts && !is_read_elsewhere(key)) {
             let other = match key.valid {
