@@ -63,7 +63,7 @@ enum Command {
     /// Lists, describes, resets and deletes consumer groups and share groups
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Lists and describes work queues, runs their jobs, and redrives their dead letters
+    /// Lists and describes work queues, runs their jobs, and deals with their dead records
     #[command(subcommand)]
     Queue(QueueCommand),
     /// Shows the clients and topics of MQTT, and manages bridges to other MQTT brokers

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
+use tidemark_operations::group::queue::check_has_no_receivers;
 
 use crate::{connect::Bootstrap, failure::Failure, report::report};
 
@@ -33,6 +34,7 @@ impl Delete {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         let names: Vec<_> = self.groups.iter().map(String::as_str).collect();
+        check_has_no_receivers(&admin, &names).await?;
         report(admin.delete_groups(&names).await, |name, ()| match self.json {
             true => json!({ "group": name, "deleted": true }).to_string(),
             false => format!("group {name} deleted"),

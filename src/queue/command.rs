@@ -2,7 +2,17 @@
 
 use clap::Subcommand;
 
-use super::{delete::Delete, describe::Describe, list::List, redrive::Redrive, set::Set, work::Work};
+use super::{
+    delete::Delete,
+    describe::Describe,
+    discard::{Discard, Move},
+    list::List,
+    peek::Peek,
+    purge::Purge,
+    redrive::Redrive,
+    set::Set,
+    work::Work,
+};
 use crate::{connect, failure::Failure};
 
 #[derive(Debug, Subcommand)]
@@ -11,7 +21,11 @@ pub(crate) enum QueueCommand {
     Set(Set),
     List(List),
     Describe(Describe),
+    Peek(Peek),
     Redrive(Redrive),
+    Move(Move),
+    Discard(Discard),
+    Purge(Purge),
     Delete(Delete),
 }
 
@@ -23,6 +37,10 @@ impl QueueCommand {
             Self::List(list) => connect::run(list.run()),
             Self::Delete(delete) => connect::run(delete.run()),
             Self::Describe(describe) => connect::run(describe.run()),
+            Self::Peek(peek) => connect::run(peek.run()),
+            Self::Move(moved) => connect::run(moved.run()),
+            Self::Discard(discard) => connect::run(discard.run()),
+            Self::Purge(purge) => connect::run(purge.run()),
             Self::Redrive(redrive) => connect::run(redrive.run()),
         }
     }

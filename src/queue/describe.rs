@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::Args;
 use serde_json::{Value, json};
 use tidemark_client::{Admin, KafkaError};
-use tidemark_operations::group::queue::QueueState;
+use tidemark_operations::group::queue::{QueueState, receiver};
 
 use super::settings::{Settings, span};
 use crate::{connect::Bootstrap, failure::Failure, output};
@@ -16,12 +16,13 @@ Examples:
   tidemark queue describe workers --json
 
 WAITING records wait for a worker or for their key, IN PROGRESS ones are locked, and DELAYED ones wait for a time. DEAD records \
-were rejected, have used up their attempts or have expired, and are not redriven. REMOVED records left the log while \
-they were unfinished. OLDEST is the age of the first unfinished record. The exit code is 1 if a partition's leader does \
+were rejected, have used up their attempts or have expired, and nobody has dealt with them. REMOVED records left the log \
+while they were unfinished. OLDEST is the age of the first unfinished record. The members include the receivers of AMQP and \
+STOMP, which a second table lists. The exit code is 1 if a partition's leader does \
 not answer.
 
 With --json, one line with the sums. Each of `partitions` has the same counts:
-  {\"group\":\"workers\",\"members\":2,\"waiting\":40,\"in_progress\":8,\"delayed\":1,\"dead\":3,\"accepted\":900,\"rejected\":1,\"exhausted\":2,\"expired\":0,\"removed\":0,\"skipped\":0,\"redriven\":0,\"unwritten_dead_letters\":0,\"oldest_age_ms\":5200,\"problems\":[],\"settings\":{},\"partitions\":[{\"topic\":\"jobs\",\"partition\":0,\"start_offset\":890,\"end_offset\":952}]}";
+  {\"group\":\"workers\",\"members\":2,\"waiting\":40,\"in_progress\":8,\"delayed\":1,\"dead\":3,\"accepted\":900,\"rejected\":1,\"exhausted\":2,\"expired\":0,\"removed\":0,\"skipped\":0,\"redriven\":0,\"unwritten_dead_letters\":0,\"oldest_age_ms\":5200,\"problems\":[],\"settings\":{},\"receivers\":[],\"partitions\":[{\"topic\":\"jobs\",\"partition\":0,\"start_offset\":890,\"end_offset\":952}]}";
 
 /// Shows how many records of a queue are waiting, in progress, delayed and dead
 #[derive(Debug, Args)]
@@ -50,8 +51,12 @@ pub(super) async fn members(admin: &Admin, group: &str) -> Result<Option<usize>,
 }
 
 pub(super) fn missing(group: &str) -> Failure {
-    Failure::new(format!("there is no queue named {group}"))
-        .next("`tidemark queue list` shows them; a queue's first worker creates it")
+    Failure::new(format!("there is no queue named {group}")).next(match group {
+        "DLQ" | "ActiveMQ.DLQ" | "ExpiryQueue" => {
+            "dead records stay in their own queue; `tidemark queue list` counts them"
+        }
+        _ => "`tidemark queue list` shows them; a queue's first worker or sender creates it",
+    })
 }
 
 impl Describe {
@@ -66,17 +71,30 @@ impl Describe {
             output::note(&format!("queue {group} has only settings so far; its first worker creates it"));
         }
         let state = QueueState::query(&client, group).await?;
-        let (mut all, rows) = (state.sums(json!({"group": group, "members": members.unwrap_or(0)})), state.rows());
+        let (survey, silent) = admin.survey_queues(Some(group)).await?;
+        silent
+            .iter()
+            .for_each(|id| output::note(&format!("broker {id} does not answer, so its receivers are missing")));
+        let receivers = Vec::from_iter(survey.receivers.iter().map(receiver));
+        let members = members.unwrap_or(0) + receivers.len();
+        let (mut all, rows) = (state.sums(json!({"group": group, "members": members})), state.rows());
         if self.json {
             (all["problems"], all["settings"]) =
                 (state.problems.into(), settings.map(|settings| settings.to_json()).unwrap_or_default());
             all["partitions"] = rows.into();
+            all["receivers"] = receivers.into();
             output::print_line(&all.to_string())?;
         } else {
             let settings = settings
                 .map_or_else(|error| format!("the settings cannot be read ({error})"), |settings| settings.to_text());
             output::print_line(&format!("queue {group}: members {}; {settings}", all["members"]))?;
             print(&all, rows, &state.problems)?;
+            let row = |one: Value| {
+                let cells =
+                    ["client_id", "principal", "host", "topic", "selector"].map(|name| output::cell(&one[name]));
+                (one, cells)
+            };
+            output::list(false, ["RECEIVER", "USER", "HOST", "TOPIC", "SELECTOR"], receivers.into_iter().map(row))?;
         }
         if state.is_incomplete {
             return Err(Failure::new(format!("the counts of queue {group} are incomplete"))
@@ -112,7 +130,7 @@ fn print(all: &Value, mut partitions: Vec<Value>, problems: &[String]) -> std::i
     if all["dead"] != 0 || all["redriven"] != 0 {
         writeln!(
             out,
-            "{} rejected, {} exhausted their attempts, {} expired; {} of these redriven",
+            "{} rejected, {} exhausted their attempts, {} expired; {} of these redriven or dealt with",
             all["rejected"], all["exhausted"], all["expired"], all["redriven"]
         )?;
     }

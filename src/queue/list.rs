@@ -15,7 +15,7 @@ Examples:
   tidemark queue list
   tidemark queue list --json | jq 'select(.dead > 0)'
 
-A queue is listed from its first worker on. `tidemark queue describe --help` explains the counts. The exit code is 1 if \
+A queue is listed from its first worker, or its first sender of AMQP or STOMP. `tidemark queue describe --help` explains the counts. The exit code is 1 if \
 some are incomplete.
 
 With --json, a line per queue, with these and the other sums of `queue describe`:
@@ -38,10 +38,12 @@ impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let client = self.bootstrap.client().await?;
         let queues = client.admin().list_groups().await?.into_iter().filter(|one| one.protocol_type == SHARE);
+        let receivers = client.admin().survey_queues(None).await?.0.receivers;
         let query = async |group: String| {
             let (members, state) = (members(&client.admin(), &group).await?, QueueState::query(&client, &group).await?);
             state.problems.iter().for_each(|problem| output::note(&format!("queue {group}: {problem}")));
-            let sums = state.sums(json!({"group": group, "members": members.unwrap_or(0), "problems": state.problems}));
+            let members = members.unwrap_or(0) + receivers.iter().filter(|one| one.group_id == group).count();
+            let sums = state.sums(json!({"group": group, "members": members, "problems": state.problems}));
             Ok::<_, Failure>((sums, state.is_incomplete))
         };
         let mut results = stream::iter(queues).map(|one| query(one.group)).buffered(QUEUES_AT_ONCE);

@@ -3,8 +3,12 @@
 mod command;
 mod delete;
 mod describe;
+mod discard;
 mod job;
 mod list;
+mod peek;
+mod place;
+mod purge;
 mod redrive;
 mod set;
 mod settings;

@@ -1,15 +1,19 @@
 //! `tidemark queue set`.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use clap::{Args, Command, FromArgMatches};
 use serde_json::json;
 use tidemark_assembly::dead_letters::prepare_dead_letters;
 use tidemark_client::{
-    ClientError,
+    Admin, ClientError,
     admin::{ConfigChange, ConfigOp},
-    wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
+    wire::{
+        queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
+        queue_admin::{HOLD, TOPICS, items},
+    },
 };
+use tidemark_operations::group::queue::topics;
 
 use super::{
     describe::members,
@@ -25,7 +29,8 @@ Examples:
   tidemark queue set workers --from earliest        Kafka's share consumers also get the records that exist already
   tidemark queue set workers --max-age 1d           older records expire instead of being delivered
   tidemark queue set workers --ordered-keys         each key has one record in progress at a time
-  tidemark queue set workers --dead-letters none
+  tidemark queue set workers --hold                 retention spares the records that the queue has not finished
+  tidemark queue set workers --dead-letters none    dead records are only counted, and the check ignores them
 
 A queue is a share group, and it need not exist yet. Changes apply to running workers. --dead-letters creates its topic, \
 with up to three replicas and no limit on retention, and makes each letter a full copy of its record.
@@ -33,7 +38,7 @@ with up to three replicas and no limit on retention, and makes each letter a ful
 With --json, one line with the group's settings:
   {\"group\":\"workers\",\"settings\":{\"share.delivery.count.limit\":\"5\",\"errors.deadletterqueue.topic.name\":\"dlq.jobs\"}}";
 
-/// Changes the attempts, delays and dead letters of a queue
+/// Changes the attempts, delays, dead letters and hold of a queue
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Set {
@@ -84,6 +89,13 @@ pub(crate) struct QueueOptions {
     /// Whether a record waits until the earlier ones with its key are finished
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     ordered_keys: Option<bool>,
+    /// Whether retention spares unfinished records. At the topic's tidemark.hold.bytes, release lets the oldest go, and refuse
+    /// makes producers wait
+    #[arg(long, value_name = "MODE", num_args = 0..=1, default_missing_value = "release", value_parser = ["off", "release", "refuse"])]
+    hold: Option<String>,
+    /// The topics of the hold, separated by commas [default: those that the queue has read]
+    #[arg(long, value_name = "TOPICS")]
+    topics: Option<String>,
 }
 
 fn age_max(text: &str) -> Result<String, String> {
@@ -139,6 +151,8 @@ impl QueueOptions {
             ("share.auto.offset.reset", self.from),
             ("share.isolation.level", self.isolation),
             (ORDERED_KEYS, self.ordered_keys.map(|is_on| is_on.to_string())),
+            (HOLD, self.hold),
+            (TOPICS, self.topics),
         ];
         values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
     }
@@ -151,13 +165,16 @@ impl Set {
             .iter()
             .find(|(name, topic)| *name == DEAD_LETTER_TOPIC && !topic.is_empty())
             .map(|(_, topic)| topic);
-        let changes: Vec<_> = settings.iter().map(|(name, value)| change(name, value.clone())).collect();
+        let mut changes: Vec<_> = settings.iter().map(|(name, value)| change(name, value.clone())).collect();
         if changes.is_empty() {
             return Err(Failure::new("no setting is given").next("`tidemark queue set --help` lists them"));
         }
         let admin = self.bootstrap.client().await?.admin();
         if members(&admin, group).await?.is_some() && self.options.from.is_some() {
             output::note("--from does not move the queue in the topics that it has read; `tidemark group reset` does");
+        }
+        if self.options.hold.as_ref().is_some_and(|hold| hold != "off") && self.options.topics.is_none() {
+            changes.push(change(TOPICS, held_topics(&admin, group).await?));
         }
         if let Some(topic) = target {
             admin.alter_group_configs(group, &changes, true).await.map_err(explain)?;
@@ -171,6 +188,19 @@ impl Set {
             &format!("queue {group}: {}", settings.to_text()),
         )?)
     }
+}
+
+/// Returns the topics that a queue is stored for or has read.
+async fn held_topics(admin: &Admin, group: &str) -> Result<String, Failure> {
+    let settings = Settings::read(admin, group).await?;
+    let mut all = BTreeSet::from_iter(items(settings.text(TOPICS)).map(str::to_owned));
+    if members(admin, group).await?.is_some() {
+        all.extend(topics(admin, group).await?);
+    }
+    if all.is_empty() {
+        return Err(Failure::new(format!("queue {group} has read no topic yet")).next("name its topics with --topics"));
+    }
+    Ok(Vec::from_iter(all).join(","))
 }
 
 /// Names the broker's settings that have refused a value.

@@ -4,7 +4,10 @@ use serde_json::{Map, Value};
 use tidemark_client::{
     Admin, ClientError,
     admin::{ConfigEntry, ConfigSource},
-    wire::queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
+    wire::{
+        queue::{DEAD_LETTER_TOPIC, ORDERED_KEYS},
+        queue_admin::{HOLD, TOPICS},
+    },
 };
 pub(super) use tidemark_query::time::format_span as span;
 
@@ -60,6 +63,11 @@ impl Settings {
             topic => format!("dead letters in {topic}"),
         };
         let order = if self.text(ORDERED_KEYS).eq_ignore_ascii_case("true") { "; keys keep their order" } else { "" };
-        format!("{} attempts; lock {}; {delay}{age}{order}; {letters}", self.text(ATTEMPTS), span(ms(LOCK)))
+        let hold = match self.text(HOLD) {
+            "release" if !self.text(TOPICS).is_empty() => "; holds its records",
+            "refuse" if !self.text(TOPICS).is_empty() => "; holds its records, and slows its senders at the limit",
+            _ => "",
+        };
+        format!("{} attempts; lock {}; {delay}{age}{order}{hold}; {letters}", self.text(ATTEMPTS), span(ms(LOCK)))
     }
 }

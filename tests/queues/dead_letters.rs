@@ -111,6 +111,7 @@ fn a_topic_that_would_not_keep_letters_is_refused() {
     cli(&broker, "topic describe failed").error();
     cli(&broker, "topic create dlq.c --config cleanup.policy=compact").success();
     cli(&broker, "queue set q --dead-letters dlq.c").fails_with("is compacted");
+    cli(&broker, "queue set q --dead-letters none").success();
     settle(&broker, "reject", &receive(&broker, 1));
     cli(&broker, "queue redrive q").fails_with("keeps no dead letters");
 }

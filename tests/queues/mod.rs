@@ -3,6 +3,8 @@
 mod clusters;
 mod commands;
 mod dead_letters;
+mod dead_records;
+pub mod holds;
 mod http;
 mod losses;
 mod members;

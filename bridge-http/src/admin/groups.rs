@@ -1,15 +1,16 @@
-//! Describes, resets and deletes groups, and redrives the dead letters of queues.
+//! Describes, resets and deletes groups.
 
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
-use tidemark_client::{admin::GroupListing, queue::Queue, wire::queue::DEAD_LETTER_TOPIC};
+use tidemark_client::admin::GroupListing;
 use tidemark_operations::group::{
     GroupProgress, OffsetReset, SHARE,
     queue::{self, QueueState},
+    queue_records::letter_topic,
 };
 
 use super::call::{Call, only, refusal, wrong_member};
-use crate::http::error::{Kind, Problem};
+use crate::http::error::Problem;
 
 pub(super) async fn list(call: &Call) -> Result<Value, Problem> {
     let row = |one: GroupListing| json!({"group": one.group, "state": one.state, "protocol_type": one.protocol_type});
@@ -34,9 +35,8 @@ pub(super) async fn of_topic(call: &Call) -> Result<Value, Problem> {
     Ok(json!({"groups": groups, "unknown_groups": unknown}))
 }
 
-async fn dead_letter_topic(call: &Call) -> Result<Option<String>, Problem> {
-    let mut settings = call.admin.describe_group_configs(&call.name).await.map_err(refusal)?.into_iter();
-    Ok(settings.find(|one| one.name == DEAD_LETTER_TOPIC).and_then(|one| one.value).filter(|name| !name.is_empty()))
+pub(super) async fn dead_letter_topic(call: &Call) -> Result<Option<String>, Problem> {
+    Ok(letter_topic(&call.admin.describe_group_configs(&call.name).await.map_err(refusal)?))
 }
 
 pub(super) async fn describe(call: &Call) -> Result<Value, Problem> {
@@ -48,6 +48,8 @@ pub(super) async fn describe(call: &Call) -> Result<Value, Problem> {
             Ok(state) => state.sums(json!({"dead_letter_topic": letters, "problems": state.problems})),
             Err(error) => json!({"dead_letter_topic": letters, "problems": [error.to_string()]}),
         };
+        let receivers = call.admin.survey_queues(Some(&call.name)).await?.0.receivers;
+        object["queue"]["receivers"] = receivers.iter().map(queue::receiver).collect();
     }
     Ok(object)
 }
@@ -68,23 +70,7 @@ pub(super) async fn reset(call: &Call) -> Result<Value, Problem> {
     }
 }
 
-pub(super) async fn redrive(call: &Call) -> Result<Value, Problem> {
-    let none = || {
-        Problem::new(
-            Kind::Refused,
-            "this group keeps no dead letters; `tidemark queue set --dead-letters` keeps later ones",
-        )
-    };
-    let (letters, mut reports) = (dead_letter_topic(call).await?.ok_or_else(none)?, Vec::new());
-    for topic in queue::topics(&call.admin, &call.name).await? {
-        let report = Queue::new(call.bridge.session.client.clone(), &call.name, &topic)
-            .redrive_with(&letters, true, &|| ())
-            .await?;
-        reports.push(queue::redriven(&topic, &report));
-    }
-    Ok(json!({"topics": reports}))
-}
-
 pub(super) async fn delete(call: &Call) -> Result<Value, Problem> {
+    queue::check_has_no_receivers(&call.admin, &[&call.name]).await?;
     only(call.admin.delete_groups(&[&call.name]).await).map(|()| json!({"group": call.name, "deleted": true}))
 }

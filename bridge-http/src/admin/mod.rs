@@ -7,6 +7,7 @@ mod copying;
 mod edges;
 mod groups;
 mod mqtt;
+mod queue_records;
 mod routes;
 mod topics;
 

@@ -10,7 +10,7 @@ use tidemark_operations::health::ClusterState;
 use super::{
     access,
     call::{Call, Handler, serve},
-    copying, edges, groups, mqtt, topics,
+    copying, edges, groups, mqtt, queue_records, topics,
 };
 use crate::{
     bridge::route::Route,
@@ -24,7 +24,7 @@ use crate::{
 type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
 
 #[rustfmt::skip]
-static ROWS: [Row; 29] = [
+static ROWS: [Row; 34] = [
     (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
         &[], |call| async { Ok(session(call)) }.boxed()),
     (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
@@ -52,7 +52,17 @@ static ROWS: [Row; 29] = [
     (Method::POST, "/v1/admin/groups:reset", "resetGroup", "Previews a reset of offsets, or makes it with apply.",
         &[("to", "string"), ("topic", "string"), ("apply", "boolean")], |call| groups::reset(call).boxed()),
     (Method::POST, "/v1/admin/groups:redrive", "redriveQueue", "Delivers the dead records of a queue again.",
-        &[], |call| groups::redrive(call).boxed()),
+        &[], |call| queue_records::redrive(call).boxed()),
+    (Method::GET, "/v1/admin/groups:records", "listQueueRecords", "Lists the first unfinished and dead records of a queue.",
+        &[], |call| queue_records::show(call).boxed()),
+    (Method::POST, "/v1/admin/groups:purge", "purgeQueue", "Deletes the waiting or the dead records from a queue.",
+        &[("dead", "boolean")], |call| queue_records::purge(call).boxed()),
+    (Method::POST, "/v1/admin/groups:redriveRecord", "redriveQueueRecord", "Delivers one dead record of a queue again.",
+        queue_records::PLACE, |call| queue_records::redrive_one(call).boxed()),
+    (Method::POST, "/v1/admin/groups:removeRecord", "removeQueueRecord", "Deletes one record from a queue.",
+        queue_records::PLACE, |call| queue_records::remove_one(call).boxed()),
+    (Method::POST, "/v1/admin/groups:moveRecord", "moveQueueRecord", "Moves one record of a queue to a topic.",
+        queue_records::MOVE, |call| queue_records::move_one(call).boxed()),
     (Method::POST, "/v1/admin/groups:delete", "deleteGroup", "Deletes a group without members.",
         &[], |call| groups::delete(call).boxed()),
     (Method::GET, "/v1/admin/mirrors", "listMirrors", "Lists the mirrored topics with their state and lag.",

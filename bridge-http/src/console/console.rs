@@ -34,7 +34,7 @@ const PARTS: &[(&str, &str)] = included! {
     "lib/widgets.js"
     "pages/command.js" "pages/devices.js" "pages/edges.js" "pages/group.js" "pages/groups.js" "pages/letters.js"
     "pages/overview.js" "pages/partitions.js" "pages/reset.js" "pages/settings.js" "pages/tenants.js"
-    "pages/topic.js" "pages/topics.js"
+    "pages/queue.js" "pages/topic.js" "pages/topics.js"
     "pages/mqtt.js" "pages/tree.js" "pages/access.js" "pages/consumers.js" "pages/mirrors.js" "pages/routes.js"
     "records/actions.js" "records/fields.js" "records/live.js" "records/plot.js" "records/range.js"
     "records/reader.js" "records/rows.js" "records/search.js" "records/sums.js" "records/binary.js"

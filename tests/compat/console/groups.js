@@ -1,4 +1,4 @@
-// Looks at a group's lag and members, resets its offsets, and redrives the dead letters of a queue.
+// Looks at a group's lag and members, resets its offsets, and deals with the records of a queue.
 const { assert, broker, start, walk } = require('./walk');
 
 walk(async (visit) => {
@@ -57,4 +57,27 @@ walk(async (visit) => {
     (await receive()).map(({ value }) => value),
     ['a'],
   );
+
+  const job = async (verb, body) => (await own.post(`v1/groups/plain/queues/orders/records:${verb}`, body)).json();
+  await job('reject', { receipts: (await job('receive', { max: 2 })).records.map(({ receipt }) => receipt) });
+  own.cli('topic create aside');
+  await press('Close');
+  await follow('Groups and queues');
+  await follow('plain');
+  await row(/orders-0 at 1 .*rejected 1 b/);
+  await inspect('queue-records');
+  await press('Move orders-0 at 1');
+  await fill('Topic', 'aside');
+  await press('Move the record');
+  await see('The record is moved.');
+  assert.equal(own.cli('consume aside').trim(), 'b');
+  await press('Remove orders-0 at 2');
+  await press('Remove the record');
+  await see('The record is removed.');
+  await press('Redrive orders-0 at 0');
+  await press('Redrive the record');
+  await see('The record is redriven.');
+  await press('Purge waiting');
+  await press('Purge them all');
+  await see('The queue has given up 3 records.');
 });

@@ -1,4 +1,4 @@
-// One consumer group or queue: its lag, its members and its dead letters.
+// One consumer group or queue: its lag, its members and its records.
 
 import { request } from '../lib/api.js';
 import { ask } from '../lib/dialog.js';
@@ -9,11 +9,12 @@ import { href } from '../lib/view.js';
 import { button, card, empty, figures, heading, link, notice } from '../lib/widgets.js';
 import { describe, stateBadge, topicsOf, totalLag } from './groups.js';
 import { deadLetters } from './letters.js';
+import { queueRecords } from './queue.js';
 import { resetOffsets } from './reset.js';
 
 /** @import {Column} from '../lib/table.js' */
 /** @import {View} from '../lib/view.js' */
-/** @import {Group, Member, Progress} from './groups.js' */
+/** @import {Group, Member, Progress, Receiver} from './groups.js' */
 
 /** @type {Column<Progress>[]} */
 const PARTITIONS = [
@@ -45,6 +46,14 @@ const MEMBERS = [
   },
 ];
 
+/** @type {Column<Receiver>[]} */
+const RECEIVERS = [
+  { title: 'Client', kind: 'name', cell: ({ client_id }) => client_id },
+  { title: 'Host', cell: ({ host }) => host },
+  { title: 'User', kind: 'wide-only', cell: ({ principal }) => principal },
+  { title: 'Selector', kind: 'code wide-only', cell: ({ selector }) => selector },
+];
+
 /** @param {Group} group */
 function totals(group) {
   const { queue, members } = group;
@@ -57,7 +66,8 @@ function totals(group) {
         ['Dead', count(queue.dead)],
       ]
     : [['Lag', totalLag(group)]];
-  return figures([['State', stateBadge(group)], ['Members', count(members?.length)], ...counts]);
+  const all = members && members.length + (queue?.receivers.length ?? 0);
+  return figures([['State', stateBadge(group)], ['Members', count(all)], ...counts]);
 }
 
 /** @param {View} view */
@@ -85,7 +95,8 @@ export function groupPage(view) {
   let letters;
   const region = view.region(async () => {
     const { queue, members, partitions } = (group = await describe(view, view.name));
-    letters ??= queue && deadLetters(view, queue.dead_letter_topic);
+    letters ??= queue?.dead_letter_topic ? deadLetters(view, queue.dead_letter_topic) : undefined;
+    const records = queue && (await queueRecords(view, Boolean(letters)));
     return [
       h(
         'div',
@@ -95,6 +106,8 @@ export function groupPage(view) {
       totals(group),
       list.show(partitions),
       h('div', {}, members?.length ? card('Members', table('Members', MEMBERS, members)) : null),
+      h('div', {}, queue?.receivers.length ? card('Receivers', table('Receivers', RECEIVERS, queue.receivers)) : null),
+      h('div', { class: 'stack' }, records),
       letters,
     ];
   });

@@ -10,7 +10,8 @@ import { badge, empty, heading, link } from '../lib/widgets.js';
 /** @typedef {{group: string, state: string, protocol_type: string}} Listing */
 /** @typedef {{topic: string, partition: number, offset: ?Int, end: ?Int, lag: ?Int, member: ?string}} Progress */
 /** @typedef {{id: string, client_id: string, host: string, partitions: {topic: string, partition: number}[]}} Member */
-/** @typedef {{dead_letter_topic: ?string, problems: string[], waiting?: Int, in_progress?: Int, delayed?: Int, dead?: Int}} Queue */
+/** @typedef {{client_id: string, principal: string, host: string, selector: string}} Receiver */
+/** @typedef {{dead_letter_topic: ?string, problems: string[], receivers: Receiver[], waiting?: Int, in_progress?: Int, delayed?: Int, dead?: Int}} Queue */
 /** @typedef {Listing & {members: ?Member[], partitions: Progress[], queue?: Queue}} Group */
 
 /** @param {View} view @param {string} group @returns {Promise<Group>} */

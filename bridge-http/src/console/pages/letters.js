@@ -6,7 +6,7 @@ import { h } from '../lib/dom.js';
 import { count } from '../lib/format.js';
 import { table } from '../lib/table.js';
 import { href } from '../lib/view.js';
-import { button, card, empty, link } from '../lib/widgets.js';
+import { button, empty, link } from '../lib/widgets.js';
 import { RECORD_COLUMNS } from '../records/rows.js';
 import { foundRecords } from '../records/search.js';
 
@@ -40,7 +40,7 @@ const OUTCOMES = [
 ];
 
 /** @param {View} view */
-function redrive(view) {
+export function redrive(view) {
   ask(view, {
     title: `Redrive the dead records of ${view.name}?`,
     verb: 'Redrive',
@@ -52,16 +52,8 @@ function redrive(view) {
   });
 }
 
-/** @param {View} view @param {?string} topic */
+/** @param {View} view @param {string} topic */
 export function deadLetters(view, topic) {
-  if (!topic) {
-    const advice = empty(
-      'This queue keeps no dead letters.',
-      'To keep the records that fail, run:',
-      'tidemark queue set QUEUE --dead-letters dlq.TOPIC',
-    );
-    return h('div', { 'data-own': true }, card('Dead letters', advice));
-  }
   const where = `headers."__dlq.errors.group" = '${view.name.replaceAll("'", "''")}'`;
   const none = () =>
     empty('There are no dead letters.', 'A record gets one when it is rejected, or has used up its attempts.');

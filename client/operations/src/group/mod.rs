@@ -3,6 +3,8 @@
 mod progress;
 mod protocol;
 pub mod queue;
+#[doc(hidden)]
+pub mod queue_records;
 mod reset;
 
 pub use progress::{GroupProgress, Progress};

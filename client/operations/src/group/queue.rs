@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 use tidemark_client::{
     Admin, Client, ClientError,
     queue::{Queue, QueueCounts, QueueStatus, RedriveReport},
+    wire::queue_admin::QueueReceiver,
 };
 
-use crate::error::{Pending, refused};
+use crate::error::{OperationError, Pending, refused};
 
 /// The records of a queue by their state.
 #[derive(Debug, Default)]
@@ -35,6 +36,27 @@ pub fn redriven(
 ) -> Value {
     json!({"topic": topic, "redriven": redriven, "gone": gone, "postponed": postponed, "without_letter": without_letter,
         "appended": appended})
+}
+
+/// Describes a receiver of AMQP or STOMP.
+#[doc(hidden)]
+pub fn receiver(QueueReceiver { topic, client_id, principal, host, selector, .. }: &QueueReceiver) -> Value {
+    json!({"topic": topic, "client_id": client_id, "principal": principal, "host": host, "selector": selector})
+}
+
+/// Fails if receivers of AMQP or STOMP use a queue. They would create it again at once.
+///
+/// # Errors
+/// There are such receivers, or the brokers cannot be listed.
+#[doc(hidden)]
+pub async fn check_has_no_receivers(admin: &Admin, groups: &[&str]) -> Result<(), OperationError> {
+    let all = admin.survey_queues(groups.first().copied().filter(|_| groups.len() == 1)).await?.0.receivers;
+    let Some(first) = all.iter().find(|one| groups.contains(&one.group_id.as_str())) else { return Ok(()) };
+    let (group, count) = (&first.group_id, all.iter().filter(|one| one.group_id == first.group_id).count());
+    Err(refused(
+        format!("queue {group} has receivers of AMQP or STOMP: {count} in all, one of them at {}", first.host),
+        &format!("stop them first; `tidemark queue purge {group}` deletes only its waiting records"),
+    ))
 }
 
 impl QueueState {
