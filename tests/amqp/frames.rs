@@ -51,8 +51,8 @@ fn the_log_names_what_is_refused() {
         ("stomp", "CONNECT\n\n\0SEND\ndestination:t\ncontent-length:99999999999\n\n", "message.bytes.max"),
         (
             "stomp",
-            "CONNECT\n\n\0SEND\ndestination:t\n\none\0SEND\ndestination:a b\n\n\0SEND\ndestination:t\n\ntwo\0",
-            "--amqp-map",
+            "CONNECT\n\n\0SEND\ndestination:t\n\none\0SEND\ndestination:a.*\n\n\0SEND\ndestination:t\n\ntwo\0",
+            "wildcards",
         ),
     ] {
         let (mut stream, mut answer) = (TcpStream::connect(broker.port(port)).unwrap(), String::new());

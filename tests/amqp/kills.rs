@@ -93,7 +93,7 @@ async fn a_commit_survives_a_power_cut_and_fails_without_its_locks() -> Result {
         let deliveries = client.drain(0, 2).await?;
         client.begin_move(&deliveries, to).await?;
         if is_reset {
-            cli(&broker, "group delete from").success();
+            cli(&broker, "group reset from --to earliest --yes").success();
             assert_fails(client.discharge(false).await, "rolled back");
         }
     }

@@ -43,7 +43,7 @@ async fn an_accepted_message_survives_unchanged_and_other_clients_can_read_it() 
 #[tokio::test]
 async fn a_message_that_crashes_its_receiver_does_not_take_the_others_along() -> Result {
     let broker = start();
-    cli(&broker, "queue set t --dead-letters dlq.t").success();
+    cli(&broker, "queue set t --dead-letters dlq.t --max-attempts 5 --retry-delay 0s").success();
     let expired = message("old", &[(8, Field::Timestamp(1))], &[("n", Field::Int(7))]);
     connect(&broker).await.send_all("t", [expired.clone(), text("poison"), text("a"), text("b")]).await?;
     for prefetched in [3, 3, 3, 1, 1] {

@@ -8,7 +8,7 @@ use crate::{
     address::{Address, AddressRules},
     amqp,
     fault::{Outcome, Result},
-    message::{Filter, Message, Restored, hono},
+    message::{Envelope, Filter, Message, Restored, hono},
     router,
     stomp::{self, Scanner, Version},
 };
@@ -56,7 +56,8 @@ pub fn stomp_frames(bytes: &[u8]) {
 fn store_and_restore(bytes: &Bytes) -> Result {
     let message = Message::parse(bytes)?;
     drop(hono::command_record(&message, "acme"));
-    let stored = message.to_record(bytes, Some("user"), 7, message.due_ms(0).unwrap_or_default());
+    let due_ms = message.due_ms(0).unwrap_or_default();
+    let stored = message.to_record(bytes, Envelope { user: Some("user"), origin: 7, due_ms, ..Envelope::default() });
     let record = GuardedRecord::new(
         "t",
         0,

@@ -26,6 +26,6 @@ mod stomp;
 pub mod value;
 
 pub use address::AddressRules;
-pub use links::AmqpConfig;
-pub use port::{Dialect, serve};
+pub use links::{AmqpConfig, AmqpOptions, MqttPlaces};
+pub use port::{Dialect, serve, serve_with};
 pub use router::Router;

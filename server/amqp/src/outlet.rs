@@ -8,14 +8,17 @@ use std::{
 
 use bytes::Bytes;
 use tidemark_server_gateway::{Flags, Lease};
-use tidemark_system::{Mutex, memory};
+use tidemark_system::{
+    Mutex,
+    memory::{self, Pool},
+};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
 };
 
 use crate::{
-    fault::{Fault, LIMIT, Outcome},
+    fault::{Fault, LIMIT, Outcome, Result},
     message::{Filter, Restored},
 };
 
@@ -23,11 +26,14 @@ use crate::{
 pub(crate) const WORK: u8 = 1;
 /// With more unsent bytes, an outlet is full. Its source goes on at a quarter of this.
 const READY_BYTES_MAX: usize = 2 << 20;
-/// The limit for the unsettled messages that only memory has, and for those that wait there for their time.
+/// The limit for the messages that wait in memory for their time. That for unsettled ones is never lower.
 const KEPT_BYTES_MAX: usize = 16 << 20;
+/// Beyond this much of unsettled messages, memory keeps only the places of the larger ones that the log has.
+const WHOLE_BYTES_MAX: usize = 1 << 20;
+const SMALL_BYTES: usize = 512;
 /// Nothing announces that the process has memory again, so whoever is held back looks after this time.
 pub(crate) const MEMORY_PAUSE: Duration = Duration::from_secs(1);
-/// While memory is scarce, a receiver is given up if it keeps too much, and settles nothing for this long.
+/// A receiver is given up if it keeps too much, and settles nothing for this long.
 const KEEPING_MAX: Duration = Duration::from_secs(10);
 /// What a message takes besides its bytes.
 const OVERHEAD: usize = 256;
@@ -48,7 +54,21 @@ pub(crate) struct Delivery {
     /// It is not sent after this time.
     pub expires: Option<Instant>,
     /// Its place in the order of its outlet.
-    number: u64,
+    pub number: u64,
+    pub content: Content,
+}
+
+/// Where the message of a delivery is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// Only the delivery has it.
+    Own,
+    /// The delivery has it, and so does the log.
+    Logged,
+    /// The delivery has only its place in the log.
+    Absent,
+    /// It is being read from there.
+    Loading,
 }
 
 /// Converts a time on the wall clock.
@@ -59,7 +79,7 @@ pub(crate) fn instant_of(wall_ms: i64, now_ms: i64) -> Instant {
 
 impl Delivery {
     pub fn new(bytes: Bytes, ticket: Ticket, expires: Option<Instant>) -> Self {
-        Self { bytes, ticket, expires, number: 0 }
+        Self { bytes, ticket, expires, number: 0, content: Content::Own }
     }
 
     pub fn size(&self) -> usize {
@@ -81,6 +101,8 @@ pub(crate) struct Inbox {
     pub kept_bytes: usize,
     /// Since when it has kept much and settled none of it.
     pub keeps_since: Option<Instant>,
+    /// Since when a temporary destination has been full while its receivers have taken nothing.
+    pub full_since: Option<Instant>,
     /// The receiver has a record that may crash it, and gets no other meanwhile.
     pub has_suspect: bool,
     pub is_closed: bool,
@@ -102,18 +124,58 @@ impl Inbox {
 
     /// Whether the receiver must settle messages before it gets more.
     pub fn keeps_too_much(&self) -> bool {
-        memory::exceeds(self.kept_bytes, KEPT_BYTES_MAX)
+        memory::exceeds(self.kept_bytes, Self::kept_bytes_max())
     }
 
-    /// Fails a receiver whose unsettled messages keep the memory from others. Returns when to call this again.
-    pub fn watch_kept(&mut self, now: Instant) -> Option<Instant> {
-        let since = *(self.kept_bytes > memory::CRITICAL_HELD_BYTES).then(|| self.keeps_since.get_or_insert(now))?;
-        if now - since >= KEEPING_MAX && self.keeps_too_much() && memory::is_scarce() {
+    fn kept_bytes_max() -> usize {
+        KEPT_BYTES_MAX.max(memory::share(Pool::Messages))
+    }
+
+    /// Whether an unsettled message should leave memory, if the log has it.
+    pub fn should_shed(&self, delivery: &Delivery) -> bool {
+        delivery.content == Content::Logged
+            && delivery.bytes.len() > SMALL_BYTES
+            && memory::exceeds(self.kept_bytes + delivery.size(), WHOLE_BYTES_MAX)
+    }
+
+    /// Fails for a receiver that would wait for ever behind its unsettled messages, or whose end `frees` scarce memory.
+    /// Returns when to call this again.
+    pub fn watch_kept(&mut self, now: Instant, frees: bool) -> Result<Option<Instant>> {
+        if self.kept_bytes <= memory::CRITICAL_HELD_BYTES {
+            return Ok(None);
+        } else if now - *self.keeps_since.get_or_insert(now) < KEEPING_MAX {
+            return Ok(Some(now + MEMORY_PAUSE));
+        } else if frees && self.keeps_too_much() && memory::is_scarce() {
             memory::note_stalled_client();
-            let fault = format!("memory is scarce, and the receiver has acknowledged nothing for {KEEPING_MAX:?}");
-            self.failure = Some(LIMIT.because(fault).into());
+            return Err(LIMIT
+                .because(format!("memory is scarce, and the receiver has acknowledged nothing for {KEEPING_MAX:?}")));
+        } else if self.kept_bytes >= Self::kept_bytes_max() && self.len() > 0 {
+            return Err(LIMIT.because(format!(
+                "the {} unacknowledged messages of the receiver have reached its limit of {} MiB; acknowledge more often",
+                self.unsettled,
+                Self::kept_bytes_max() >> 20
+            )));
         }
-        Some(now + MEMORY_PAUSE)
+        Ok(Some(now + MEMORY_PAUSE))
+    }
+
+    /// Returns the number and the bytes of a delivery whose message must be read from the log, once.
+    pub fn begin_reload(&mut self, place: usize) -> Option<(u64, Bytes)> {
+        let delivery = self.ready.get_mut(place).filter(|one| one.content == Content::Absent)?;
+        delivery.content = Content::Loading;
+        Some((delivery.number, delivery.bytes.clone()))
+    }
+
+    pub fn is_loading(&self, place: usize) -> bool {
+        self.ready.get(place).is_some_and(|one| one.content == Content::Loading)
+    }
+
+    /// Without bytes, the message has left the log.
+    pub fn finish_reload(&mut self, number: u64, bytes: Option<Bytes>) {
+        let delivery = self.position(|one| one.number == number).and_then(|place| self.remove(place));
+        if let Some((delivery, bytes)) = delivery.zip(bytes) {
+            self.insert(Delivery { bytes, content: Content::Logged, ..delivery });
+        }
     }
 
     /// Returns the credit for which no message waits yet.
@@ -193,8 +255,17 @@ impl Outlet {
 
     /// Takes a message that no queue keeps, and holds it until its time.
     pub fn keep(&self, message: &Restored, now_ms: i64) {
-        let delivery =
-            Delivery::new(message.bytes.clone(), Ticket::Kept, message.expires_ms.map(|ms| instant_of(ms, now_ms)));
+        self.keep_as(Content::Own, message, now_ms);
+    }
+
+    /// Like [`Self::keep`], for a message from the log.
+    pub fn keep_record(&self, message: &Restored, now_ms: i64) {
+        self.keep_as(Content::Logged, message, now_ms);
+    }
+
+    fn keep_as(&self, content: Content, message: &Restored, now_ms: i64) {
+        let expires = message.expires_ms.map(|ms| instant_of(ms, now_ms));
+        let delivery = Delivery { content, ..Delivery::new(message.bytes.clone(), Ticket::Kept, expires) };
         let Some(due_ms) = message.due_ms.filter(|ms| *ms > now_ms) else { return self.push(delivery) };
         let inbox = &mut *self.inbox.lock();
         if inbox.later_bytes < KEPT_BYTES_MAX {

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 use crate::{
     amqp,
     fault::{Result, UNSUPPORTED},
-    links::{AmqpConfig, STOPPING, Services},
+    links::{AmqpConfig, AmqpOptions, STOPPING, Services},
     router::Router,
     stomp,
 };
@@ -33,6 +33,18 @@ pub async fn serve(
     devices: Arc<DeviceService>,
     router: Arc<Router>,
     config: AmqpConfig,
+    ports: Vec<Port<Dialect>>,
+) {
+    serve_with(cluster, devices, router, (config, AmqpOptions::default()), ports).await;
+}
+
+/// Like [`serve`], with further settings.
+#[doc(hidden)]
+pub async fn serve_with(
+    cluster: Arc<LocalCluster>,
+    devices: Arc<DeviceService>,
+    router: Arc<Router>,
+    (config, options): (AmqpConfig, AmqpOptions),
     mut ports: Vec<Port<Dialect>>,
 ) {
     for port in &mut ports {
@@ -42,7 +54,7 @@ pub async fn serve(
         };
     }
     router.activate();
-    let services = Services::new(cluster, devices, router, config);
+    let services = Services::new(cluster, devices, router, config, options);
     services.cluster.spawn(services.clone().keep_up().boxed());
     let shared = services.clone();
     let serve = move |visit, stream, logins, dialect| serve_one(shared, visit, stream, logins, dialect);

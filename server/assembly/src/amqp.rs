@@ -3,9 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
-use tidemark_amqp::{AddressRules, AmqpConfig, Dialect, Router};
+use tidemark_amqp::{AddressRules, AmqpConfig, AmqpOptions, Dialect, Router};
 use tidemark_bridge_http::BridgeConfig;
+use tidemark_client::wire::queue_admin::items;
 use tidemark_devices::DeviceService;
+use tidemark_mqtt::Rules;
 use tidemark_server::{
     config::{ConfigError, OptionalPort, PortKind, connections_max},
     os::network::Listener,
@@ -16,6 +18,8 @@ use tidemark_server_gateway::{LocalBroker, Port, WebSocketRules};
 use super::{
     Settings, bridge,
     gateway_ports::{GatewayPorts, origins},
+    mqtt_places::ByRules,
+    mqtt_rules,
 };
 use crate::failure::Failure;
 
@@ -26,6 +30,8 @@ pub(super) const LOGIN_REQUIRED: &str = "tidemark.amqp.login.required";
 /// The two protocols before their start. Their ports refuse connections until then.
 pub(super) struct EmbeddedAmqp {
     config: AmqpConfig,
+    options: AmqpOptions,
+    mqtt_rules: Rules,
     login_required: Option<bool>,
     ports: Vec<(OptionalPort, Listener)>,
     origins: Vec<String>,
@@ -68,8 +74,23 @@ impl EmbeddedAmqp {
                 message_bytes_max: settings.value(MESSAGE_BYTES_MAX)?,
                 silence_max: Duration::from_millis(settings.value("tidemark.amqp.idle.timeout.ms")?),
             };
+            let options = AmqpOptions {
+                routes_as_artemis: settings.text("tidemark.amqp.routing").trim().eq_ignore_ascii_case("artemis"),
+                unused_max: settings
+                    .value::<i64>("tidemark.amqp.unused.ms")?
+                    .try_into()
+                    .ok()
+                    .map(Duration::from_millis),
+                auto_deleted: items(settings.text("tidemark.amqp.auto.delete")).map(str::to_owned).collect(),
+                mqtt: None,
+            };
+            let mqtt_rules = mqtt_rules::parse_rules(settings.text(mqtt_rules::MAP)).map_err(|cause| {
+                ConfigError::Value { key: mqtt_rules::MAP.to_owned(), why: format!("--mqtt-map: {cause}") }
+            })?;
             Ok(Some(Self {
                 config,
+                options,
+                mqtt_rules,
                 login_required: bridge::login_required(settings, LOGIN_REQUIRED)?,
                 ports,
                 origins: origins(http),
@@ -96,8 +117,9 @@ impl EmbeddedAmqp {
             });
         }
         let cluster = devices.cluster().await.map_err(Failure::new)?;
-        Ok(tasks::spawn(TaskKind::Listener, tidemark_amqp::serve(cluster, devices, router, self.config, ports))
-            .map(drop)
-            .boxed())
+        let places = ByRules::new(gateway.node.local_link(), gateway.config.storage.node_id, self.mqtt_rules);
+        let options = AmqpOptions { mqtt: Some(Arc::new(places)), ..self.options };
+        let serving = tidemark_amqp::serve_with(cluster, devices, router, (self.config, options), ports);
+        Ok(tasks::spawn(TaskKind::Listener, serving).map(drop).boxed())
     }
 }

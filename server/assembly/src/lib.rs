@@ -42,6 +42,7 @@ mod mirror;
 pub mod mirror_options;
 mod mosquitto;
 mod mqtt;
+mod mqtt_places;
 #[doc(hidden)]
 pub mod mqtt_rules;
 mod named_metrics;

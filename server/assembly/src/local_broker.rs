@@ -13,6 +13,7 @@ use tidemark_client::{
         Secret,
         edge::DOWN_PREFIX,
         health::{HealthSource, Loss},
+        queue_admin::QueueReceiver,
         scram::Mechanism,
     },
 };
@@ -20,7 +21,10 @@ use tidemark_link::{ErrorKind, Link, Operator};
 use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
-    metadata::{CLUSTER_NAME, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror, TopicSettings},
+    metadata::{
+        CLUSTER_NAME, ConfigOwner, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror,
+        TopicSettings,
+    },
     metrics::Registry,
     node::{LocalAccess, LocalLink, LocalState, Node},
     os::{clock::Clock, thread},
@@ -156,6 +160,46 @@ impl LocalBroker for ThisBroker {
 
     fn has_messaging(&self) -> bool {
         self.metadata.image().allows(Format::Messaging, 0)
+    }
+
+    fn has_stored_queues(&self) -> bool {
+        self.metadata.image().allows(Format::ShareGroup, 1)
+    }
+
+    fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {
+        self.metadata.image().topic(topic)?.configs.get(key).cloned()
+    }
+
+    fn has_chosen_settings(&self, topic: &str) -> bool {
+        let image = self.metadata.image();
+        image.topic(topic).is_some_and(|own| own.configs.keys().any(|key| !key.starts_with("tidemark.address.")))
+    }
+
+    fn topics_with(&self, key: &str) -> Vec<(String, TopicView)> {
+        let image = self.metadata.image();
+        let topics = image.topics().filter(|topic| topic.configs.contains_key(key));
+        topics.map(|topic| (topic.name.clone(), self.view(&image, topic))).collect()
+    }
+
+    fn collides(&self, topic: &str) -> bool {
+        let image = self.metadata.image();
+        image.topic(topic).is_none() && image.topic_colliding(topic).is_some()
+    }
+
+    fn group_setting(&self, group: &str, key: &str) -> Option<String> {
+        self.metadata.image().owner_configs().get(&ConfigOwner::Group(group.to_owned()))?.get(key).cloned()
+    }
+
+    fn queues_of(&self, topic: &str) -> Vec<String> {
+        self.metadata.image().queues_of(topic).map(|groups| groups.keys().cloned().collect()).unwrap_or_default()
+    }
+
+    fn is_queue_of(&self, group: &str, topic: &str) -> bool {
+        self.metadata.image().queues_of(topic).is_some_and(|groups| groups.contains_key(group))
+    }
+
+    fn list_receiver(&self, receiver: QueueReceiver) -> Box<dyn Send + Sync> {
+        self.access.list_receiver(receiver)
     }
 
     fn leader_epochs(&self, topic: &str) -> i64 {

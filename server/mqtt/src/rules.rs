@@ -96,6 +96,24 @@ impl Rules {
         })
     }
 
+    /// Returns the topic for the messages with a name, and their key if that is not the name.
+    ///
+    /// # Errors
+    /// The text says why the name is refused.
+    #[doc(hidden)]
+    pub fn place(&self, name: &str) -> std::result::Result<(String, Option<String>), String> {
+        if name.contains(['+', '#']) || !name::is_filter(name) || name.starts_with('$') {
+            return Err(format!("{name:.100} is not a topic that a client of MQTT can publish to"));
+        }
+        self.target(name).map(|target| (target.topic, target.key)).map_err(|refusal| refusal.to_string())
+    }
+
+    /// Whether a topic can have messages that match a filter.
+    #[doc(hidden)]
+    pub fn may_have(&self, topic: &str, filter: &str) -> bool {
+        self.targets(filter).iter().any(|target| includes(&target.topic, topic))
+    }
+
     pub(crate) fn all_to(topic: String) -> Self {
         Self(vec![Rule { levels: vec!["#".to_owned()], topic, key: None }])
     }

@@ -6,9 +6,10 @@ use super::{
     outgoing::Outgoing,
     session::{Link, Role},
     state::Amqp,
-    terminus::{subscription_of, wish_of},
+    terminus::{is_topic, subscription_of, wish_of},
 };
 use crate::{
+    address::Address,
     connection::{Connection, LINKS_MAX, NODES_MAX},
     fault::{ILLEGAL, LIMIT, NOT_ALLOWED, Outcome, Result, UNSUPPORTED},
     links::{Receiver, SubscriptionName, Wish},
@@ -103,7 +104,7 @@ impl Amqp {
                 let offered =
                     Field::Symbols(&["amqp:local-transactions", "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"]);
                 return Ok((
-                    Role::Incoming(Incoming::new(Target::Coordinator)),
+                    Role::Incoming(Incoming::new(Target::Coordinator, None)),
                     None,
                     Field::Composite(kind, &[offered]).to_vec(),
                 ));
@@ -116,10 +117,15 @@ impl Amqp {
                     client.device.is_none(),
                     "a device sends on a link without an address, and sets the property to",
                 )?;
-                client.check_target(target.insert(client.address(text)?)).await?;
+                client.check_target(target.insert(client.target(text, is_topic(capabilities), None).await?)).await?;
             }
             let own = repeat(code::TARGET, terminus, node.as_ref());
-            Ok((Role::Incoming(Incoming::new(Target::Address(target.map(Into::into)))), node, own))
+            let address_use = if let Some(Address::Stored(stored)) = &target {
+                client.services.use_address(&stored.topic)
+            } else {
+                None
+            };
+            Ok((Role::Incoming(Incoming::new(Target::Address(target.map(Into::into)), address_use)), node, own))
         })
         .await
     }
@@ -145,7 +151,7 @@ impl Amqp {
                 let subscription = Some(SubscriptionName { is_shared: row.is_shared, ..name });
                 wish = Wish {
                     address: row.topic,
-                    is_topic: true,
+                    is_topic: Some(true),
                     selector: row.selector,
                     no_local: row.no_local,
                     subscription,

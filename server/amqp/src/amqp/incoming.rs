@@ -17,6 +17,7 @@ use crate::{
     fault::{Fault, ILLEGAL, LIMIT, MALFORMED, NO_TRANSACTION, Outcome, Result, TOO_LARGE, UNAVAILABLE, UNSUPPORTED},
     links::{Sent, Transaction},
     message::Message,
+    router::Registration,
     value::{Field, Value, code},
 };
 
@@ -37,12 +38,15 @@ pub(super) struct Incoming {
     /// The messages without an outcome. Their credit returns with it.
     pending: u32,
     partial: Option<Box<Arriving>>,
+    /// Keeps the address from being deleted as unused.
+    _address_use: Option<Registration>,
 }
 
 #[derive(Default)]
 struct Arriving {
     id: u32,
     is_settled: bool,
+    is_durable: bool,
     transaction: Option<u64>,
     parts: Vec<u8>,
     /// Why the rest of the message is discarded.
@@ -53,14 +57,16 @@ struct Arriving {
 pub(super) struct Answer {
     id: u32,
     is_settled: bool,
+    /// A JMS sender waits only for the outcome of a durable message.
+    is_durable: bool,
     /// Its part of the uncommitted bytes, which is 0 if it is not stored.
     weight: usize,
     is_message: bool,
 }
 
 impl Incoming {
-    pub fn new(target: Target) -> Self {
-        Self { target, credit: 0, pending: 0, partial: None }
+    pub fn new(target: Target, address_use: Option<Registration>) -> Self {
+        Self { target, credit: 0, pending: 0, partial: None, _address_use: address_use }
     }
 
     pub fn partial_len(&self) -> usize {
@@ -115,7 +121,12 @@ impl Amqp {
                 let refusal = UNSUPPORTED
                     .unless(format.number().unwrap_or(0_u64) == 0, "the broker knows only the message format 0")
                     .err();
-                Arriving { id: required(id)?, refusal, ..Arriving::default() }
+                Arriving {
+                    id: required(id)?,
+                    is_durable: Message::begins_as_durable(frame.payload),
+                    refusal,
+                    ..Arriving::default()
+                }
             }
         };
         let (before, target) = (message.parts.len(), own.target.clone());
@@ -152,7 +163,8 @@ impl Amqp {
         let (place, session) =
             ((frame.channel, required(frame.fields.fields::<1>()[0])?), self.session(frame.channel)?);
         session.next_incoming_id = session.next_incoming_id.wrapping_add(1);
-        let Some((Arriving { id, is_settled, transaction, parts, refusal }, target)) = self.assemble(place, frame)?
+        let Some((Arriving { id, is_settled, is_durable, transaction, parts, refusal }, target)) =
+            self.assemble(place, frame)?
         else {
             self.grant_credit(place, false);
             return Ok(());
@@ -162,8 +174,13 @@ impl Amqp {
         let refusal = refusal.or(LIMIT
             .unless(self.events.len() < PENDING_MAX, "10,000 messages of the connection wait for their outcomes")
             .err());
-        let answer =
-            Answer { id, is_settled, weight: OVERHEAD + bytes.len(), is_message: matches!(target, Target::Address(_)) };
+        let answer = Answer {
+            id,
+            is_settled,
+            is_durable,
+            weight: OVERHEAD + bytes.len(),
+            is_message: matches!(target, Target::Address(_)),
+        };
         let sent = match (target, transaction, refusal) {
             (Target::Address(target), Some(transaction), refusal) => {
                 return self
@@ -246,6 +263,13 @@ impl Amqp {
         self.wire.uncommitted_bytes -= answer.weight;
         if answer.is_message {
             self.wire.client.note_outcome(&outcome, is_stored != answer.is_settled);
+            if let Outcome::Rejected(fault) = &outcome
+                && (fault.is(TOO_LARGE) || fault.is(LIMIT))
+                && (answer.is_settled || !answer.is_durable)
+                && self.wire.client.device.is_none()
+            {
+                self.wire.client.report_dropped(fault);
+            }
         }
         match (place.filter(|place| matches!(self.links[place].role, Role::Incoming(_))), outcome) {
             (_, Outcome::Rejected(fault)) if is_stored && fault.is(UNAVAILABLE) => return Err(fault),

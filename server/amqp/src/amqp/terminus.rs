@@ -15,6 +15,12 @@ pub(super) fn subscription_of(link: &str, is_durable: bool, is_shared: bool, is_
     SubscriptionName { name: if is_marked { name } else { link }.to_owned(), is_durable, is_shared, is_global }
 }
 
+/// Returns whether the capabilities of a source or a target name a topic or a queue.
+pub(super) fn is_topic(capabilities: Value<'_>) -> Option<bool> {
+    let is_topic = capabilities.has("topic") || capabilities.has("temporary-topic");
+    (is_topic || capabilities.has("queue")).then_some(is_topic)
+}
+
 /// Takes the fields of an attach.
 pub(crate) fn wish_of(attach: Items<'_>) -> Result<Wish> {
     let [name, _, _, _, _, source, _, _, _, _, _, _, _, properties] = attach.fields();
@@ -23,9 +29,7 @@ pub(crate) fn wish_of(attach: Items<'_>) -> Result<Wish> {
         (durable.number::<u32>() > Some(0) || expiry.text() == Some("never"), capabilities.has("shared"));
     let mut wish = Wish {
         address: address.text().unwrap_or_default().to_owned(),
-        is_topic: capabilities.has("topic")
-            || capabilities.has("temporary-topic")
-            || (is_shared && !capabilities.has("queue")),
+        is_topic: is_topic(capabilities).or(is_shared.then_some(true)),
         browses: mode.text() == Some("copy"),
         subscription: (is_durable || is_shared).then(|| {
             subscription_of(name.text().unwrap_or_default(), is_durable, is_shared, capabilities.has("global"))

@@ -61,9 +61,10 @@ async fn browse(services: &Services, queue: Queue, outlet: &Outlet, has_seen_all
             let message = Restored::of_attempt(&record, attempt, outlet.filter.hono.is_some());
             if !message.has_expired(now_ms)
                 && message.due_ms <= Some(now_ms)
+                && outlet.filter.is_addressed(&record.record, Some(queue.group()))
                 && outlet.filter.takes_record(&record.record, &message)
             {
-                outlet.keep(&message, now_ms);
+                outlet.keep_record(&message, now_ms);
             }
         }
         outlet.until(Inbox::is_low).await;

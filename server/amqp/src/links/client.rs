@@ -8,10 +8,7 @@ use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Flags, Logins, Permissio
 use tokio::sync::oneshot;
 
 use super::{Device, Services};
-use crate::{
-    address::Address,
-    fault::{DENIED, INVALID, NOT_ALLOWED, Result, UNAVAILABLE},
-};
+use crate::fault::{DENIED, INVALID, NOT_ALLOWED, Result, UNAVAILABLE};
 
 const ID_BYTES_MAX: usize = 1024;
 
@@ -80,10 +77,6 @@ impl Client {
             is_checked,
             device,
         }))
-    }
-
-    pub fn address(&self, text: &str) -> Result<Address> {
-        Address::parse(text, &self.services.config.rules)
     }
 
     pub(super) fn user(&self) -> Option<&str> {

@@ -99,12 +99,21 @@ async fn starts(services: &Services, source: &Stored) -> Result<Positions> {
 }
 
 impl Subscriber {
-    /// Fixes the start, and begins to fill the outlet.
-    pub async fn begin(services: &Arc<Services>, source: Stored, outlet: Arc<Outlet>) -> Result<Arc<Self>> {
-        let (mut ahead, key) = (starts(services, &source).await?, (source.topic.clone(), outlet.filter.hono.is_some()));
-        let own = (source.from.is_some() || source.partition.is_some()).then(|| services.own_reader()).transpose()?;
-        let (mut feeds, is_shared) = (services.feeds.lock(), own.is_none());
-        if let Some(running) = feeds.get(&key).filter(|_| is_shared).and_then(Weak::upgrade) {
+    /// Fixes the start, and begins to fill the outlet. A topic that `is_new` to a wildcard is read from its beginning.
+    pub async fn begin(
+        services: &Arc<Services>,
+        source: Stored,
+        is_new: bool,
+        outlet: Arc<Outlet>,
+    ) -> Result<Arc<Self>> {
+        let mut ahead = if is_new { Positions::new() } else { starts(services, &source).await? };
+        let key = (source.topic.clone(), outlet.filter.hono.is_some());
+        let mut feeds = services.feeds.lock();
+        let shared = feeds.get(&key).and_then(Weak::upgrade);
+        let is_late = is_new && shared.is_some();
+        let is_shared = source.from.is_none() && source.partition.is_none() && !is_late;
+        let own = (!is_shared).then(|| services.own_reader()).transpose()?;
+        if let Some(running) = shared.filter(|_| is_shared) {
             let feed = running.feed.clone();
             ahead.retain(|index, start| feed.positions.lock().get(index).is_none_or(|now| is_before(now, start)));
             let subscriber =
@@ -240,10 +249,12 @@ impl Feed {
                 &subscriber.outlet,
                 subscriber.ahead.get(&record.partition).is_some_and(|start| is_before(&position, start)),
             );
-            if is_early || message.has_expired(now_ms) || !outlet.filter.takes_record(&record.record, &message) {
+            let is_wanted = outlet.filter.is_addressed(&record.record, None)
+                && outlet.filter.takes_record(&record.record, &message);
+            if is_early || message.has_expired(now_ms) || !is_wanted {
                 return true;
             } else if !outlet.is_full_for(None) {
-                outlet.keep(&message, now_ms);
+                outlet.keep_record(&message, now_ms);
                 *missed = 0;
             } else if self.own.is_some() {
                 full = Some(Obstacle::Full(outlet.clone()));

@@ -2,25 +2,38 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue};
+use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue, wire::queue_admin::DeadKind};
 use tidemark_query::position::Position;
+use tidemark_server_gateway::Permission;
+use tokio::time::timeout;
 
 use super::{
-    Client, Receiver, SubscriptionName, browser::Browser, feeds::Subscriber, queues::QueueWorker, receiver::Source,
+    Client, Receiver, SubscriptionName,
+    browser::Browser,
+    destinations::ARRIVAL_MAX,
+    feeds::Subscriber,
+    gathering::{Gathered, Gathering},
+    queues::{QueueWorker, Taking},
+    source::Source,
+    stored_queues::QueueUse,
 };
 use crate::{
-    address::{Address, Stored, routed_name},
-    fault::{DENIED, INVALID, NOT_ALLOWED, NOT_FOUND, Result},
+    address::{Address, Naming, Stored, routed_name},
+    fault::{DENIED, INVALID, NOT_ALLOWED, NOT_FOUND, Result, UNSUPPORTED},
     message::{Filter, hono::Scope},
     outlet::Outlet,
 };
+
+/// The queues that also have the dead messages of others, with the names that ActiveMQ's brokers give them.
+const DEAD_QUEUES: [(&str, DeadKind); 3] =
+    [("DLQ", DeadKind::Failed), ("ActiveMQ.DLQ", DeadKind::Failed), ("ExpiryQueue", DeadKind::Expired)];
 
 /// What a client has asked for.
 #[derive(Debug, Default)]
 pub(crate) struct Wish {
     pub address: String,
-    /// Whether an address without a prefix means the topic instead of its queue.
-    pub is_topic: bool,
+    /// Whether an address without a prefix means the topic or its queue, if the client has said so.
+    pub is_topic: Option<bool>,
     pub browses: bool,
     pub selector: String,
     pub no_local: bool,
@@ -29,6 +42,8 @@ pub(crate) struct Wish {
     pub subscription: Option<SubscriptionName>,
     /// The name under which Hono's applications share the messages.
     pub hono_name: Option<String>,
+    /// After how long without a use a new queue is to be deleted.
+    pub unused_ms: Option<i64>,
 }
 
 impl Receiver {
@@ -43,20 +58,32 @@ impl Receiver {
             receiver.source = Source::Commands(Box::new(device.subscribe(&wish.address).await?));
             return Ok(receiver);
         }
-        let address = client.address(&wish.address)?;
-        if let Address::Hono(kind, tenant, rest) = &address {
-            let rule = "applications receive from telemetry/TENANT, event/TENANT and command_response/TENANT/REPLY-ID";
-            NOT_FOUND.unless(*kind != "command" && rest.is_empty() != (*kind == "command_response"), rule)?;
-            filter.hono = Some(Box::new(Scope {
-                tenant: tenant.clone(),
-                reply_id: Some(rest.clone()).filter(|id| !id.is_empty()),
-            }));
+        let mut address = client.address(&wish.address)?;
+        match &mut address {
+            Address::Hono(kind, tenant, rest) => {
+                let rule =
+                    "applications receive from telemetry/TENANT, event/TENANT and command_response/TENANT/REPLY-ID";
+                NOT_FOUND.unless(*kind != "command" && rest.is_empty() != (*kind == "command_response"), rule)?;
+                filter.hono = Some(Box::new(Scope {
+                    tenant: tenant.clone(),
+                    reply_id: Some(rest.clone()).filter(|id| !id.is_empty()),
+                }));
+            }
+            Address::Stored(stored) => {
+                stored.from = stored.from.or(wish.from);
+                stored.is_topic = stored.is_topic.or(wish.is_topic);
+                stored.unused_ms = stored.unused_ms.or(wish.unused_ms);
+                filter.replays = stored.from.is_some() || stored.partition.is_some();
+                if let Naming::Mqtt { name, .. } = &stored.naming {
+                    filter.mqtt = Some(name.as_str().into());
+                }
+            }
+            Address::Routed(_) => {}
         }
         let mut receiver = Self::new(client, filter);
         receiver.source = match address {
-            Address::Stored(stored) => {
-                receiver.open_stored(Stored { from: stored.from.or(wish.from), ..stored }, &wish).await?
-            }
+            Address::Stored(stored) if stored.has_wildcards() => receiver.open_matching(stored, &wish).await?,
+            Address::Stored(stored) => receiver.open_stored(stored, &wish).await?,
             Address::Routed(address) => receiver.open_routed(address, &wish)?,
             Address::Hono(kind, tenant, _) => receiver.open_hono(kind, &tenant, &wish).await?,
         };
@@ -68,30 +95,72 @@ impl Receiver {
         self.check_permissions()
     }
 
-    async fn open_stored(&mut self, stored: Stored, wish: &Wish) -> Result<Source> {
-        let (client, topic, replays) =
-            (self.client.clone(), &stored.topic, stored.from.is_some() || stored.partition.is_some());
-        let is_topic = stored.is_topic.unwrap_or(wish.is_topic) && stored.group.is_none();
-        let (subscription, group) =
-            (wish.subscription.as_ref().filter(|_| is_topic), stored.group.as_ref().unwrap_or(topic));
+    async fn gather(&self, what: Gathered) -> Result<Source> {
+        Gathering::begin(self.client.clone(), self.outlet.clone(), what).await.map(Source::Many)
+    }
+
+    async fn open_matching(&mut self, address: Stored, wish: &Wish) -> Result<Source> {
+        UNSUPPORTED.unless(
+            address.is_topic != Some(false) && address.group.is_none() && !self.outlet.filter.replays,
+            "an address with wildcards must be a topic, without from and partition",
+        )?;
+        let Some(name) = &wish.subscription else {
+            return self.gather(Gathered::Topics { address, group: None, is_new: true }).await;
+        };
+        NOT_ALLOWED.unless(
+            self.client.services.cluster.broker.has_stored_queues(),
+            "a named subscription with wildcards needs level 3 of the cluster; run `tidemark cluster upgrade`",
+        )?;
+        let subscription = self.subscription.insert(name.open(&self.client, &address, wish).await?.into());
+        let (group, is_new) = (subscription.row.group.clone(), subscription.is_new);
+        self.group = Some(group.as_str().into());
+        self.gather(Gathered::Topics { address, group: Some(group), is_new }).await
+    }
+
+    async fn open_stored(&mut self, mut stored: Stored, wish: &Wish) -> Result<Source> {
+        let (client, replays) = (self.client.clone(), self.outlet.filter.replays);
+        let services = &client.services;
+        let is_plain_queue = stored.is_topic != Some(true) && stored.group.is_none() && !replays;
+        if let Some((_, kind)) = DEAD_QUEUES.iter().find(|(name, _)| *name == stored.name)
+            && is_plain_queue
+            && services.cluster.broker.has_stored_queues()
+        {
+            return self.gather(Gathered::Dead { kind: *kind, own: stored, browses: wish.browses }).await;
+        } else if !replays {
+            client.claim(&mut stored, |topic| Permission::Read(topic)).await?;
+            stored.is_topic = services.check_kind(&stored)?;
+        }
+        let is_of_mqtt = matches!(stored.naming, Naming::Mqtt { .. });
+        let is_topic = stored.is_topic.unwrap_or(is_of_mqtt) && stored.group.is_none();
+        let subscription = wish.subscription.as_ref().filter(|_| is_topic);
         INVALID.unless(
             !replays || (subscription.is_none() && stored.group.is_none()),
             "a queue or a subscription cannot have from or partition",
         )?;
-        self.need(topic, (!replays && !is_topic).then_some(group))?;
+        self.need(&stored.topic, (!replays && !is_topic).then_some(stored.queue()))?;
         if !replays {
-            client.access.find_or_create_with(topic, 1).await?;
+            client.find_or_create(&stored).await?;
         }
+        self.address_use = services.use_address(&stored.topic);
         if let Some(name) = subscription {
-            let subscription =
-                self.subscription.insert(name.open(&client, topic, &wish.selector, wish.no_local).await?.into());
-            let queue = Queue::new(client.services.reading.clone(), &subscription.row.group, topic).committed();
-            self.need(topic, Some(queue.group()))?;
-            return QueueWorker::join(&client, queue, &self.outlet, true).map(Source::Queue);
+            let subscription = self.subscription.insert(name.open(&client, &stored, wish).await?.into());
+            let (group, from) = (subscription.row.group.clone(), Some(OffsetSpec::Latest));
+            self.need(&stored.topic, Some(&group))?;
+            self.store(&stored, &group, from).await;
+            let queue = Queue::new(services.reading.clone(), &group, &stored.topic).committed();
+            queue.open(from).await?;
+            return QueueWorker::join(&client, queue, &self.outlet, Taking::Subscription).map(Source::Queue);
         } else if replays || is_topic {
-            return Subscriber::begin(&client.services, stored, self.outlet.clone()).await.map(Source::Feed);
+            return Subscriber::begin(services, stored, false, self.outlet.clone()).await.map(Source::Feed);
         }
-        self.open_queue(group, topic, None, wish).await
+        let from = services.start_of_queue(&stored);
+        self.store(&stored, stored.queue(), from).await;
+        self.open_queue(stored.queue(), &stored.topic, from, wish).await
+    }
+
+    /// A queue works even if it cannot be stored now. That is logged, and its next client tries again.
+    async fn store(&self, stored: &Stored, group: &str, from: Option<OffsetSpec>) {
+        let _ = timeout(ARRIVAL_MAX, self.client.services.store_queue(QueueUse::of(stored, group, from, false))).await;
     }
 
     async fn open_queue(&self, group: &str, topic: &str, from: Option<OffsetSpec>, wish: &Wish) -> Result<Source> {
@@ -111,18 +180,17 @@ impl Receiver {
         }
         match wish.browses {
             true => Browser::begin(services, queue, self.outlet.clone()).map(Source::Browser),
-            false => QueueWorker::join(&self.client, queue, &self.outlet, false).map(Source::Queue),
+            false => QueueWorker::join(&self.client, queue, &self.outlet, Taking::Queue).map(Source::Queue),
         }
     }
 
     fn open_routed(&mut self, address: Arc<str>, wish: &Wish) -> Result<Source> {
-        let router = self.client.services.router.clone();
-        let is_lasting = wish.from.is_some() || (wish.is_topic && wish.subscription.is_some());
+        let (router, is_topic) = (self.client.services.router.clone(), wish.is_topic == Some(true));
+        let is_lasting = wish.from.is_some() || (is_topic && wish.subscription.is_some());
         NOT_ALLOWED
             .unless(!is_lasting, "this address stores nothing, so it has no replay and no named subscription")?;
         if let Some(name) = routed_name(&address) {
-            NOT_ALLOWED
-                .unless(!wish.browses || wish.is_topic, "this address stores nothing, so it cannot be browsed")?;
+            NOT_ALLOWED.unless(!wish.browses || is_topic, "this address stores nothing, so it cannot be browsed")?;
             self.need(name, Some(name))?;
             return Ok(Source::Routed {
                 _registration: router.register(address.clone(), self.outlet.clone()),
@@ -140,16 +208,12 @@ impl Receiver {
         if let Some(mut all) = node.subscribers.as_ref().map(|all| all.lock()) {
             all.retain(|other| other.strong_count() > 0);
             all.push(Arc::downgrade(outlet));
-        } else if wish.browses {
-            node.store
-                .inbox
-                .lock()
-                .copies()
-                .filter(|copy| outlet.filter.takes(&copy.bytes, 0))
-                .for_each(|copy| outlet.push(copy));
-        } else {
-            return Ok(Source::Node(node.store.clone()));
+            return Ok(Source::Node { address, store: None });
+        } else if !wish.browses {
+            return Ok(Source::Node { address, store: Some(node.store.clone()) });
         }
+        let copies = Vec::from_iter(node.store.inbox.lock().copies());
+        copies.into_iter().filter(|copy| outlet.filter.takes(&copy.bytes, 0)).for_each(|copy| outlet.push(copy));
         Ok(Source::Outlet)
     }
 
@@ -167,13 +231,10 @@ impl Receiver {
         NOT_FOUND.unless(exists, "there is no such tenant")?;
         match group {
             Some(group) => self.open_queue(&group, &topic, (kind != "event").then_some(OffsetSpec::Latest), wish).await,
-            None => Subscriber::begin(
-                &services,
-                Stored { topic, from: wish.from, ..Stored::default() },
-                self.outlet.clone(),
-            )
-            .await
-            .map(Source::Feed),
+            None => {
+                let source = Stored { topic, from: wish.from, ..Stored::default() };
+                Subscriber::begin(&services, source, false, self.outlet.clone()).await.map(Source::Feed)
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use tidemark_client::{
     Traffic,
     admin::OffsetSpec,
     queue::{Attempt, Queue},
+    wire::queue_admin::QueueReceiver,
 };
 use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, LocalCluster, Orders, Worker};
 use tidemark_system::Mutex;
@@ -23,7 +24,17 @@ use crate::{
 
 /// The workers by their group, their topic and their tenant.
 pub(super) type Workers = Mutex<BTreeMap<(String, String, Option<String>), Weak<QueueWorker>>>;
-type Member = (Arc<Client>, Arc<Outlet>);
+/// A receiver, and what shows it to operators.
+type Member = (Arc<Client>, Arc<Outlet>, Box<dyn Send + Sync>);
+
+/// What a receiver takes from a group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Taking {
+    Queue,
+    /// The filter is that of the whole group.
+    Subscription,
+    Dead,
+}
 
 /// A worker, which runs while a link or an unsettled message has this.
 pub(super) struct QueueWorker {
@@ -43,6 +54,9 @@ struct Receivers {
 
 impl Receivers {
     fn restore(&self, record: &GuardedRecord<'_>, attempt: Attempt) -> std::result::Result<Restored, Ending> {
+        if !self.filter.is_addressed(&record.record, Some(&self.group)) {
+            return Err(Ending::Skipped);
+        }
         let message = Restored::of_attempt(record, attempt, self.filter.hono.is_some());
         match (self.filter.takes_record(&record.record, &message), message.has_expired(self.cluster.now_ms())) {
             (true, false) => Ok(message),
@@ -58,7 +72,7 @@ impl Consumers for Receivers {
     type Member = Member;
     type Message = (Restored, i16);
 
-    fn key((_, outlet): &Member) -> usize {
+    fn key((_, outlet, _): &Member) -> usize {
         Arc::as_ptr(outlet).addr()
     }
 
@@ -71,11 +85,11 @@ impl Consumers for Receivers {
     }
 
     /// The connection checks the permissions before it sends a message, and closes a link that has lost them.
-    fn room(&self, (client, outlet): &Member, _: usize, _: &Queue) -> usize {
+    fn room(&self, (client, outlet, _): &Member, _: usize, _: &Queue) -> usize {
         if client.access.paused_until(Traffic::Fetch).is_some() { 0 } else { outlet.inbox.lock().room() }
     }
 
-    fn deliver(&self, (_, outlet): &Member, (message, attempt): Self::Message, lease: Lease) {
+    fn deliver(&self, (_, outlet, _): &Member, (message, attempt): Self::Message, lease: Lease) {
         let is_suspect = attempt > 1 && 2 * i32::from(attempt - 1) >= self.cluster.broker.attempts_max(&self.group);
         let expires = message.expires_ms.map(|ms| instant_of(ms, self.cluster.now_ms()));
         outlet.push(Delivery::new(message.bytes, Ticket::Leased(lease, is_suspect), expires));
@@ -83,17 +97,29 @@ impl Consumers for Receivers {
 }
 
 impl QueueWorker {
-    /// Adds a receiver. The filter of a subscription is that of its whole group.
-    pub fn join(client: &Arc<Client>, queue: Queue, outlet: &Arc<Outlet>, is_subscription: bool) -> Result<Arc<Self>> {
+    /// Adds a receiver.
+    pub fn join(client: &Arc<Client>, queue: Queue, outlet: &Arc<Outlet>, taking: Taking) -> Result<Arc<Self>> {
         let (services, filter) = (&client.services, &outlet.filter);
-        let (is_selective, mut workers) =
-            (!is_subscription && (filter.selector.is_some() || filter.not_from.is_some()), services.workers.lock());
+        let has_filter = filter.selector.is_some() || filter.not_from.is_some();
+        let is_selective = taking == Taking::Dead || (taking == Taking::Queue && has_filter);
+        let listing = match taking {
+            Taking::Dead => Box::new(()),
+            _ => services.cluster.broker.list_receiver(QueueReceiver {
+                group_id: queue.group().to_owned(),
+                topic: queue.topic().to_owned(),
+                client_id: client.access.client_id.clone(),
+                principal: client.access.actor.principal.to_string(),
+                host: client.access.actor.address.to_string(),
+                selector: filter.text.to_string(),
+            }),
+        };
+        let mut workers = services.workers.lock();
         let key = (
             queue.group().to_owned(),
             queue.topic().to_owned(),
             filter.hono.as_ref().map(|scope| scope.tenant.clone()),
         );
-        let member = (client.clone(), outlet.clone());
+        let member = (client.clone(), outlet.clone(), listing);
         if let Some(known) = workers.get(&key).filter(|_| !is_selective).and_then(Weak::upgrade) {
             known.members.send_modify(|members| members.push(member));
             return Ok(known);
@@ -103,7 +129,7 @@ impl QueueWorker {
         let unwanted = if is_selective { Ending::Returned } else { Ending::Skipped };
         let receivers =
             Receivers { cluster: services.cluster.clone(), group: key.0.clone(), filter: filter.clone(), unwanted };
-        let from = is_subscription.then(|| OffsetSpec::Timestamp(services.cluster.now_ms()));
+        let from = (taking == Taking::Subscription).then(|| OffsetSpec::Timestamp(services.cluster.now_ms()));
         let worker = Worker::new(services.protocol.clone(), queue.clone(), from, receivers, followed);
         let own = Arc::new(Self { queue, orders: worker.orders(), members, _reader });
         services.cluster.spawn(Box::pin(if is_selective { worker.selective() } else { worker }.run()));
@@ -113,6 +139,6 @@ impl QueueWorker {
     }
 
     pub fn leave(&self, outlet: &Arc<Outlet>) {
-        self.members.send_modify(|members| members.retain(|(_, other)| !Arc::ptr_eq(other, outlet)));
+        self.members.send_modify(|members| members.retain(|(_, other, _)| !Arc::ptr_eq(other, outlet)));
     }
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::Record;
+use tidemark_client::{Record, wire::health::Loss};
 use tidemark_devices::CommandEnd;
-use tidemark_server_gateway::{Admitted, Permission};
+use tidemark_server_gateway::{Actor, Admitted, Permission};
 
 use super::Client;
 use crate::{
-    address::{Address, Stored, routed_name},
-    fault::{DENIED, Fault, INVALID, NOT_ALLOWED, NOT_FOUND, Outcome, Result},
-    message::{Message, Property, hono},
+    address::{Address, Naming, Stored, routed_name},
+    fault::{DENIED, Fault, INVALID, NOT_ALLOWED, NOT_FOUND, Outcome, Result, UNSUPPORTED},
+    message::{Envelope, Message, Property, hono},
 };
 
 /// A message that its client may send.
@@ -37,13 +37,27 @@ impl Sent {
 }
 
 impl Client {
-    /// Checks that the client may send to an address, and creates a missing topic.
+    /// Reads a sender's address. `is_topic` and `unused_ms` are what the sender has said of it elsewhere.
+    pub async fn target(&self, text: &str, is_topic: Option<bool>, unused_ms: Option<i64>) -> Result<Address> {
+        let mut address = self.address(text)?;
+        if let Address::Stored(stored) = &mut address {
+            stored.is_topic = stored.is_topic.or(is_topic);
+            stored.unused_ms = stored.unused_ms.or(unused_ms);
+            if stored.naming == Naming::Lossy {
+                Box::pin(self.claim(stored, |topic| Permission::Write(topic))).await?;
+            }
+        }
+        Ok(address)
+    }
+
+    /// Checks that the client may send to an address, and stores a new one.
     pub async fn check_target(&self, address: &Address) -> Result {
         match address {
-            Address::Stored(Stored { topic, from, partition, .. }) => {
+            Address::Stored(stored @ Stored { topic, from, partition, .. }) => {
+                UNSUPPORTED.unless(!stored.has_wildcards(), "only a receiver's address can have wildcards")?;
                 self.authorize(Permission::Write(topic))?;
                 INVALID.unless(from.is_none(), "only a receiver's address can have the option from")?;
-                let view = self.access.find_or_create_with(topic, 1).await?;
+                let view = self.find_or_create(stored).await?;
                 NOT_FOUND.unless(
                     partition.is_none_or(|index| (0..view.partitions).contains(&index)),
                     "the topic has no such partition",
@@ -51,7 +65,8 @@ impl Client {
                 NOT_ALLOWED.unless(
                     !self.services.cluster.broker.is_read_only(topic),
                     "the topic is a mirrored copy; send to its source",
-                )
+                )?;
+                self.store_for_sender(stored).await
             }
             Address::Routed(address) => match routed_name(address) {
                 Some(name) => self.authorize(Permission::Write(name)),
@@ -80,7 +95,7 @@ impl Client {
         let target = match (target, message.text(Property::To)) {
             (Some(target), _) => target,
             (None, "") => return Err(INVALID.because("a message on a link without an address needs the property to")),
-            (None, to) => &self.address(to)?,
+            (None, to) => &self.target(to, message.is_to_topic(), None).await?,
         };
         self.check_target(target).await?;
         match target {
@@ -88,7 +103,7 @@ impl Client {
             Address::Hono(_, tenant, _) => {
                 Ok(Prepared::Command(tenant.clone(), hono::command_record(&message, tenant)?))
             }
-            Address::Stored(Stored { topic, partition, .. }) => {
+            Address::Stored(stored @ Stored { topic, partition, .. }) => {
                 let (cluster, now_ms) = (&self.services.cluster, self.services.cluster.now_ms());
                 let due_ms = message.due_ms(now_ms)?;
                 let is_kept = due_ms
@@ -97,7 +112,14 @@ impl Client {
                     is_kept,
                     "the message would leave the topic before its time; raise the topic's retention.ms",
                 )?;
-                let mut record = message.to_record(bytes, self.user(), self.origin, due_ms);
+                let mqtt = if let Naming::Mqtt { name, key } = &stored.naming {
+                    Some((&**name, key.as_deref()))
+                } else {
+                    None
+                };
+                let queue = self.services.choose_queue(stored);
+                let mut record =
+                    message.to_record(bytes, Envelope { user: self.user(), origin: self.origin, due_ms, queue, mqtt });
                 record.partition = *partition;
                 Ok(Prepared::Record(self.access.permit_charged(topic.clone()).await?.admit(record)))
             }
@@ -137,6 +159,16 @@ impl Client {
             None => async { self.start(self.prepare(target, bytes).await?).await }.await,
         };
         sent.unwrap_or_else(Sent::refused)
+    }
+
+    /// Reports a message that is gone, although its sender may believe that it has arrived.
+    pub fn report_dropped(&self, cause: &Fault) {
+        let Actor { principal, address } = &self.access.actor;
+        let message = format!(
+            "the broker has refused messages of AMQP or STOMP whose senders did not wait for the result; the last came from \
+             {principal} at {address}: {cause}"
+        );
+        self.services.cluster.broker.report_more_lost(Loss::counted("amqp/refused".to_owned(), 1, message));
     }
 
     /// Counts the outcome of a client's message. The log gets a refusal, and whatever the client will not hear of.

@@ -3,10 +3,11 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicUsize},
     time::Duration,
 };
 
+use futures_util::future::join;
 use tidemark_client::{
     Client,
     wire::own_topics::{CORE_DEVICES, DEVICES},
@@ -22,7 +23,10 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::{feeds::Feeds, producers::Producers, queues::Workers, subscriptions::Subscriptions};
+use super::{
+    AmqpOptions, feeds::Feeds, producers::Producers, queues::Workers, stored_queues::Storing,
+    subscriptions::Subscriptions,
+};
 use crate::{
     address::AddressRules,
     fault::{LIMIT, NOT_FOUND, Result},
@@ -51,6 +55,7 @@ pub struct AmqpConfig {
 
 pub(crate) struct Services {
     pub config: AmqpConfig,
+    pub(super) options: AmqpOptions,
     pub cluster: Arc<LocalCluster>,
     pub protocol: Arc<Protocol>,
     pub router: Arc<Router>,
@@ -65,6 +70,9 @@ pub(crate) struct Services {
     pub(super) feeds: Feeds,
     pub(super) producers: Producers,
     pub(super) subscriptions: OnceLock<Subscriptions>,
+    pub(super) storing: Storing,
+    /// Count the messages that went to one of several queues.
+    pub(super) turns: [AtomicUsize; 32],
     own_readers: Arc<Semaphore>,
     pub accepted: Metric,
     pub refused: Metric,
@@ -87,6 +95,7 @@ impl Services {
         devices: Arc<DeviceService>,
         router: Arc<Router>,
         config: AmqpConfig,
+        options: AmqpOptions,
     ) -> Arc<Self> {
         let (metric, (clients, workers, feeds, subscriptions)) =
             (|name, help| cluster.broker.metric(name, help), Default::default());
@@ -120,7 +129,10 @@ impl Services {
                 "tidemark_amqp_messages_dropped_total",
                 "deliveries outside queues that were rejected or have used up their attempts",
             ),
+            storing: Storing::default(),
+            turns: Default::default(),
             config,
+            options,
             cluster,
             router,
             devices,
@@ -162,6 +174,7 @@ impl Services {
             .woken_by(self.cluster.broker.changes())
             .pausing(RECHECK_PAUSE)
             .run(|| async { _ = self.tell_all(RECHECK) });
-        tokio::join!(biased; recheck, self.producers.abort_former(&self.cluster), self.delete_abandoned_subscriptions());
+        let sweeps = join(self.delete_abandoned_subscriptions(), self.delete_unused_addresses());
+        tokio::join!(biased; recheck, self.producers.abort_former(&self.cluster), sweeps);
     }
 }

@@ -8,14 +8,14 @@ use std::{collections::BTreeMap, time::Duration};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
-use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue, wire::own_topics::SUBSCRIPTIONS};
+use tidemark_client::wire::own_topics::SUBSCRIPTIONS;
 use tidemark_jobs::Next;
 use tidemark_server_gateway::{Permission, StateTable, digest, rows_under};
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{Client, Services};
+use super::{Client, Services, Wish};
 use crate::{
-    address::is_in_name,
+    address::{Naming, Stored, is_in_name},
     fault::{INVALID, LIMIT, LOCKED, NOT_FOUND, Result},
     router::Registration,
 };
@@ -37,6 +37,7 @@ pub(crate) struct SubscriptionName {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Row {
+    /// The topic, or an address that does not stand for one whole topic.
     pub topic: String,
     pub selector: String,
     pub no_local: bool,
@@ -54,6 +55,7 @@ pub(super) struct Subscriptions {
 pub(super) struct Subscription {
     key: String,
     pub row: Row,
+    pub is_new: bool,
     held: Registration,
 }
 
@@ -77,18 +79,22 @@ impl SubscriptionName {
         client.services.unsubscribe(&self.key(client), &self.find(client).await?.group).await
     }
 
-    /// Continues the subscription, or begins it at the topic's end. Another topic or filter replaces it.
-    pub(super) async fn open(
-        &self,
-        client: &Client,
-        topic: &str,
-        selector: &str,
-        no_local: bool,
-    ) -> Result<Subscription> {
+    /// Continues the subscription, or stores a new one. Another topic or filter replaces it.
+    pub(super) async fn open(&self, client: &Client, address: &Stored, wish: &Wish) -> Result<Subscription> {
         INVALID.unless(self.name.len() <= 1024, "the subscription's name has more than 1,024 bytes")?;
-        let (services, key, selector) = (&client.services, self.key(client), selector.trim().to_owned());
-        let mark = digest(&[key.as_bytes(), selector.as_bytes(), &[no_local.into(), self.is_shared.into()]]) as u64;
-        let group = format!("{topic}.{:.64}.{mark:016x}", self.name.replace(|c| !is_in_name(c), "_"));
+        let (services, key, selector) = (&client.services, self.key(client), wish.selector.trim().to_owned());
+        let no_local = wish.no_local;
+        // The group's name begins as those of its topics do, so that one ACL covers both.
+        let (topic, prefix, scope) = match address.naming {
+            Naming::Pattern | Naming::Mqtt { .. } => {
+                let fixed = address.name.split(|c| !is_in_name(c)).next().unwrap_or_default().trim_end_matches('.');
+                (&address.name, fixed, &*address.name)
+            }
+            _ => (&address.topic, &*address.topic, ""),
+        };
+        let flags = [no_local.into(), self.is_shared.into()];
+        let mark = digest(&[key.as_bytes(), selector.as_bytes(), &flags, scope.as_bytes()]) as u64;
+        let group = format!("{prefix}.{:.64}.{mark:016x}", self.name.replace(|c| !is_in_name(c), "_"));
         client.authorize(Permission::ReadGroup(&group))?;
         let (row, stored) = (
             Row { topic: topic.to_owned(), selector, no_local, is_shared: self.is_shared, group },
@@ -105,7 +111,8 @@ impl SubscriptionName {
         if let Some(old) = replaced {
             services.delete_subscription(&key, &old.group).await?;
         }
-        if services.stored_subscription(&key).await?.is_none() {
+        let is_new = services.stored_subscription(&key).await?.is_none();
+        if is_new {
             LIMIT.unless(
                 table.bytes() < TABLE_BYTES_MAX,
                 "the names of all subscriptions have reached 32 MiB; delete unused ones",
@@ -113,18 +120,14 @@ impl SubscriptionName {
             table.create().await?;
             table.put(key.clone(), Some(serde_json::to_vec(&row).unwrap_or_default().into())).await?.await?;
         }
-        Queue::new(services.cluster.client.clone(), &row.group, topic)
-            .committed()
-            .open(Some(OffsetSpec::Latest))
-            .await?;
-        Ok(Subscription { key, row, held })
+        Ok(Subscription { key, row, is_new, held })
     }
 }
 
 impl Subscription {
     /// Ends the use. A durable subscription stays unless `deletes` is set, and any other ends with its last link.
     pub async fn close(self, services: &Services, deletes: bool) -> Result {
-        let Self { key, row, held } = self;
+        let Self { key, row, held, .. } = self;
         drop(held);
         match key.starts_with(PREFIXES.0) {
             true if deletes => services.unsubscribe(&key, &row.group).await,
@@ -163,14 +166,8 @@ impl Services {
     }
 
     async fn delete_subscription(&self, key: &str, group: &str) -> Result {
-        match self.cluster.client.admin().delete_groups(&[group]).await.pop() {
-            Some((_, Err(error)))
-                if error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND) =>
-            {
-                Err(error.into())
-            }
-            _ => Ok(self.subscriptions().table.put(key.to_owned(), None).await?.await.map(drop)?),
-        }
+        self.delete_queue(group).await?;
+        Ok(self.subscriptions().table.put(key.to_owned(), None).await?.await.map(drop)?)
     }
 
     /// Deletes the subscriptions that should have ended with their last link. This never returns.
@@ -208,27 +205,16 @@ impl Services {
 #[cfg(test)]
 mod tests {
     use tidemark_client::wire::health::HealthSource;
-    use tidemark_devices::{DeviceService, DevicesConfig, TopicTemplate};
     use tidemark_server_gateway::{LocalBroker, fake::FakeBroker};
     use tokio::time::sleep;
 
     use super::*;
-    use crate::{links::AmqpConfig, router::Router};
+    use crate::links::model::services;
 
     #[tokio::test(start_paused = true)]
     async fn a_sweep_that_cannot_delete_a_group_is_a_problem() {
         let broker = FakeBroker::new();
-        let topics = TopicTemplate::parse("hono.{kind}.{tenant}").unwrap();
-        let devices = DevicesConfig { topics, payload_bytes_max: 1, body_bytes_max: 1, ack_timeout: SWEEP_EVERY };
-        let config = AmqpConfig {
-            rules: Default::default(),
-            connections_max: 1,
-            message_bytes_max: 1,
-            silence_max: SWEEP_EVERY,
-        };
-        let router = Router::new(broker.clone(), Default::default());
-        let services =
-            Services::new(broker.cluster().await, DeviceService::new(broker.clone(), devices), router, config);
+        let services = services(&broker).await;
         let table = &services.subscriptions().table;
         table.create().await.unwrap();
         let row = r#"{"topic":"t","selector":"","no_local":false,"is_shared":true,"group":"g"}"#;

@@ -2,7 +2,6 @@
 
 use std::{mem::take, sync::Arc};
 
-use bytes::Bytes;
 use futures_util::{
     FutureExt,
     future::{BoxFuture, join_all},
@@ -12,7 +11,8 @@ use tidemark_server_gateway::{Admitted, Permission, Reservation};
 use super::{Client, Prepared, Unsettled, producers::Accepted};
 use crate::{
     address::REPLY,
-    fault::{Fault, LIMIT, NOT_ALLOWED, Outcome, ROLLED_BACK, Result, UNAVAILABLE},
+    fault::{Fault, LIMIT, NOT_ALLOWED, NOT_FOUND, Outcome, ROLLED_BACK, Result, UNAVAILABLE},
+    message::Restored,
     outlet::Ticket,
 };
 
@@ -25,8 +25,8 @@ const OVERHEAD: usize = 512;
 pub(crate) struct Transaction {
     client: Arc<Client>,
     records: Vec<Admitted>,
-    /// The messages to dynamic nodes, which are sent after the commit.
-    replies: Vec<(Arc<str>, Bytes)>,
+    /// The messages to dynamic nodes. They have their memory already, so nothing can refuse them after the commit.
+    replies: Vec<(Arc<str>, Restored)>,
     consumed: Vec<(Unsettled, Outcome)>,
     bytes: usize,
     reservation: Reservation,
@@ -55,7 +55,10 @@ impl Transaction {
             self.reservation.resize(&self.client.services.uncommitted, 2 * self.bytes + count * OVERHEAD)?;
             match prepared {
                 Prepared::Record(record) => self.records.push(record),
-                Prepared::Routed(address, bytes) if address.starts_with(REPLY) => self.replies.push((address, bytes)),
+                Prepared::Routed(address, bytes) if address.starts_with(REPLY) => {
+                    let message = self.client.services.router.admit(&address, &bytes, self.client.origin)?;
+                    self.replies.push((address, message));
+                }
                 _ => {
                     return Err(NOT_ALLOWED
                         .because("a message whose receiver decides its outcome cannot be part of a transaction"));
@@ -100,10 +103,9 @@ impl Transaction {
             }
             stored.inspect_err(|fault| client.warn("the broker has not confirmed a commit", fault))?;
             (client.services.accepted)(count as i64);
-            for (address, bytes) in take(&mut self.replies) {
-                let (sent, own) = (client.services.router.send(&address, &bytes, client.origin), client.clone());
-                let outcome = sent.unwrap_or_else(|fault| async { Outcome::Rejected(fault) }.boxed());
-                client.services.cluster.spawn(outcome.map(move |outcome| own.note_outcome(&outcome, true)).boxed());
+            for (address, message) in take(&mut self.replies) {
+                let (outcome, own) = (client.services.router.send_committed(&address, &message), client.clone());
+                client.services.cluster.spawn(outcome.map(move |outcome| own.note_reply(&outcome)).boxed());
             }
             Ok(())
         })
@@ -116,12 +118,12 @@ impl Transaction {
             .iter()
             .try_for_each(|record| client.authorize(Permission::Write(record.place().0)))
             .map_err(rolled_back)?;
+        for (address, message) in &self.replies {
+            client.services.router.await_room(address, message).await.map_err(rolled_back)?;
+        }
         for (place, (message, outcome)) in self.consumed.iter().enumerate() {
-            let (Ticket::Leased(lease, _), Some(worker), Outcome::Accepted) =
-                (&message.delivery.ticket, &message.worker, outcome)
-            else {
-                continue;
-            };
+            let (Ticket::Leased(lease, _), Outcome::Accepted) = (&message.delivery.ticket, outcome) else { continue };
+            let worker = message.worker.as_ref().ok_or_else(|| ROLLED_BACK.because("a message's lock has ended"))?;
             match accepted
                 .iter_mut()
                 .find(|(queue, _)| (queue.group(), queue.topic()) == (worker.queue.group(), worker.queue.topic()))
@@ -147,6 +149,17 @@ impl Transaction {
                 Box::pin(client.services.producers.commit(&client.services.cluster, take(&mut self.records), accepted))
                     .await
             }
+        }
+    }
+}
+
+impl Client {
+    /// Takes the outcome of a committed message to a dynamic node. One that has ended has no use for its replies.
+    fn note_reply(&self, outcome: &Outcome) {
+        self.note_outcome(outcome, true);
+        match outcome.clone().into_result() {
+            Err(fault) if !fault.is(NOT_FOUND) && *outcome != Outcome::Released => self.report_dropped(&fault),
+            _ => {}
         }
     }
 }

@@ -19,6 +19,8 @@ const ATTEMPTS_MAX: u32 = 10;
 
 pub(crate) struct Unsettled {
     pub(super) delivery: Delivery,
+    /// The message until it is sent, if the delivery does not keep it.
+    pub(super) unsent: Option<Bytes>,
     /// The outlet from which it was taken.
     pub(super) home: Arc<Outlet>,
     pub(super) worker: Option<Arc<QueueWorker>>,
@@ -38,7 +40,9 @@ fn ending(outcome: &Outcome) -> Ending {
 impl Unsettled {
     /// Returns the message, once.
     pub fn take_bytes(&mut self) -> Bytes {
-        if let Ticket::Kept = self.delivery.ticket {
+        if let Some(bytes) = self.unsent.take() {
+            bytes
+        } else if let Ticket::Kept = self.delivery.ticket {
             self.delivery.bytes.clone()
         } else {
             std::mem::take(&mut self.delivery.bytes)

@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
-use tidemark_client::Record;
+use tidemark_client::{Record, wire::queue_admin::QUEUE_HEADER};
 use tidemark_query::{Selector, Value as Operand};
 
-use super::{Message, Property, Restored, hono};
+use super::{Message, Property, Restored, header, hono, record::MQTT_TOPIC};
 use crate::{
+    address::matches_mqtt,
     fault::{INVALID, Result},
     value::Value,
 };
@@ -17,12 +18,24 @@ pub(crate) struct Filter {
     /// The origin whose messages are left out.
     pub not_from: Option<u64>,
     pub hono: Option<Box<hono::Scope>>,
+    /// The topic or the filter of MQTT for which the address stands.
+    pub mqtt: Option<Box<str>>,
+    /// A replay also gets the messages for single queues.
+    pub replays: bool,
+    /// The text of the selector.
+    pub text: Box<str>,
 }
 
 impl Filter {
     pub fn new(selector: &str, not_from: Option<u64>) -> Result<Self> {
         let parsed = (!selector.trim().is_empty()).then(|| Selector::parse(selector).map(Box::new)).transpose();
-        Ok(Self { selector: parsed.map_err(|error| INVALID.because(error.summary()))?, not_from, hono: None })
+        let text = selector.trim().into();
+        Ok(Self {
+            selector: parsed.map_err(|error| INVALID.because(error.summary()))?,
+            not_from,
+            text,
+            ..Self::default()
+        })
     }
 
     pub fn takes(&self, bytes: &[u8], origin: u64) -> bool {
@@ -30,6 +43,16 @@ impl Filter {
             Message::parse(bytes).is_ok_and(|message| selector.matches(&|name| operand(&message, name)))
         };
         self.not_from != Some(origin) && self.selector.as_deref().is_none_or(matches)
+    }
+
+    /// Whether a record belongs to the address at all. A queue's receivers name their `group`.
+    pub fn is_addressed(&self, record: &Record, group: Option<&str>) -> bool {
+        let has_name = |filter: &str| {
+            let name = header(record, MQTT_TOPIC).or_else(|| str::from_utf8(record.key.as_ref()?).ok());
+            name.is_some_and(|name| matches_mqtt(filter, name))
+        };
+        (self.replays || header(record, QUEUE_HEADER).is_none_or(|queue| Some(queue) == group))
+            && self.mqtt.as_deref().is_none_or(has_name)
     }
 
     pub fn takes_record(&self, record: &Record, restored: &Restored) -> bool {

@@ -9,5 +9,5 @@ mod stored;
 
 pub(crate) use draft::Draft;
 pub(crate) use filter::Filter;
-pub(crate) use record::{Restored, header};
+pub(crate) use record::{Envelope, Restored, header};
 pub(crate) use sections::{Message, Property};

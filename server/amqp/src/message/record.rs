@@ -6,8 +6,12 @@ use bytes::Bytes;
 use tidemark_client::{
     Header, ProducerRecord, Record,
     queue::Attempt,
-    wire::queue::{DELIVER_AT_HEADER, ID_HEADER, ORDERED_HEADER, delivery_time},
+    wire::{
+        queue::{DELIVER_AT_HEADER, ID_HEADER, ORDERED_HEADER, delivery_time},
+        queue_admin::{PRIORITY_HEADER, QUEUE_HEADER, USUAL_PRIORITY, priority_of},
+    },
 };
+use tidemark_record::dedup::STAMP_HEADER;
 use tidemark_server_gateway::GuardedRecord;
 
 use super::{Draft, Message, Property, hono, stored};
@@ -16,6 +20,7 @@ use crate::value::{Field, Value};
 /// This precedes the name of an application property that would have another meaning as a header.
 const ESCAPE: &str = "amqp-property-";
 const KEY: &str = "x-opt-partition-key";
+pub(super) const MQTT_TOPIC: &str = "mqtt-topic";
 
 pub(crate) fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
     str::from_utf8(record.headers.iter().rfind(|header| header.name == name)?.value.as_ref()?).ok()
@@ -26,9 +31,25 @@ fn is_reserved(name: &str) -> bool {
     is_own || name == "ttl" || Property::named(name).is_some()
 }
 
+/// What the broker knows of a message besides its bytes.
+#[derive(Default)]
+pub(crate) struct Envelope<'a> {
+    pub user: Option<&'a str>,
+    pub origin: u64,
+    pub due_ms: Option<i64>,
+    /// The one queue that gets the message.
+    pub queue: Option<String>,
+    /// Its topic in MQTT, and its key if that is another.
+    pub mqtt: Option<(&'a str, Option<&'a str>)>,
+}
+
 impl Message<'_> {
     /// `whole` has the bytes from which the message was parsed.
-    pub fn to_record(self, whole: &Bytes, user: Option<&str>, origin: u64, due_ms: Option<i64>) -> ProducerRecord {
+    pub fn to_record(
+        self,
+        whole: &Bytes,
+        Envelope { user, origin, due_ms, queue, mqtt }: Envelope<'_>,
+    ) -> ProducerRecord {
         let keep = |part: Cow<'_, [u8]>| match part {
             Cow::Borrowed(part) => whole.slice_ref(part),
             Cow::Owned(part) => part.into(),
@@ -48,19 +69,29 @@ impl Message<'_> {
         add("amqp-user", user.map(|user| user.to_owned().into()));
         add(ORDERED_HEADER, group.text().filter(|group| !group.is_empty()).map(|_| "true".into()));
         add(DELIVER_AT_HEADER, due_ms.map(|ms| ms.to_string().into()));
+        let priority = self.header.fields::<2>()[1].number::<u8>().filter(|priority| *priority != USUAL_PRIORITY);
+        add(PRIORITY_HEADER, priority.map(|priority| priority.min(9).to_string().into()));
+        add(MQTT_TOPIC, mqtt.map(|(name, _)| name.to_owned().into()));
         for (name, value) in self.application.pairs() {
             let name = name.readable();
-            let name = if str::from_utf8(&name).is_ok_and(|name| !is_reserved(name)) {
+            let name = if str::from_utf8(&name)
+                .is_ok_and(|name| !is_reserved(name) && (mqtt.is_none() || name != MQTT_TOPIC))
+            {
                 keep(name)
             } else {
                 format!("{ESCAPE}{}", String::from_utf8_lossy(&name)).into()
             };
             headers.push(Header { name, value: text(value) });
         }
-        let key = text(self.annotations.get(KEY)).or(text(group).filter(|group| !group.is_empty()));
+        let key = match mqtt {
+            Some((name, key)) => Some(key.unwrap_or(name).to_owned().into()),
+            None => text(self.annotations.get(KEY)).or(text(group).filter(|group| !group.is_empty())),
+        };
         let mut record = ProducerRecord { key, value: Some(keep(payload)), headers, ..ProducerRecord::default() };
         let stored = stored::encode(&self, &record, has_body, origin);
         record.headers.push(Header { name: stored::NAME.into(), value: Some(stored.into()) });
+        // This header comes last, so that an operator can move the record without it.
+        record.headers.extend(queue.map(|queue| Header { name: QUEUE_HEADER.into(), value: Some(queue.into()) }));
         record
     }
 }
@@ -85,9 +116,13 @@ impl Restored {
         let (message, origin, later) = original.unwrap_or_else(|| {
             (Message::parse(built.get_or_init(|| build(guarded, is_hono))).unwrap_or_default(), 0, &[])
         });
-        let later: BTreeMap<_, _> =
-            later.iter().map(|one| (format!("x-opt-header-{}", one.name.escape_ascii()), &one.value)).collect();
+        let later: BTreeMap<_, _> = later
+            .iter()
+            .filter(|one| one.name != QUEUE_HEADER && one.name != STAMP_HEADER)
+            .map(|one| (format!("x-opt-header-{}", one.name.escape_ascii()), &one.value))
+            .collect();
         let mut annotations = vec![
+            [Field::Symbol("x-opt-topic"), Field::String(guarded.topic)],
             [Field::Symbol("x-opt-partition"), Field::Int(guarded.partition)],
             [Field::Symbol("x-opt-offset"), Field::Long(record.offset)],
             [Field::Symbol("x-opt-timestamp"), Field::Timestamp(record.timestamp_ms)],
@@ -122,11 +157,10 @@ impl Restored {
 fn build(guarded: &GuardedRecord<'_>, is_hono: bool) -> Vec<u8> {
     let (record, mut draft) = (&guarded.record, Draft { is_durable: true, ..Draft::default() });
     draft.set(Property::CreationTime, Field::Timestamp(record.timestamp_ms));
+    draft.priority = header(record, PRIORITY_HEADER).map(|text| priority_of(text.as_bytes()));
     let names: Vec<_> = record.headers.iter().map(Header::name_lossy).collect();
-    for (name, Header { value, .. }) in names
-        .iter()
-        .zip(&record.headers)
-        .filter(|(name, _)| *name != stored::NAME && *name != tidemark_record::dedup::STAMP_HEADER)
+    for (name, Header { value, .. }) in
+        names.iter().zip(&record.headers).filter(|(name, _)| *name != stored::NAME && *name != STAMP_HEADER)
     {
         match name.strip_prefix(ESCAPE) {
             Some(name) => drop(draft.application.insert(name, value.as_deref().map_or(Field::Null, Field::of_bytes))),

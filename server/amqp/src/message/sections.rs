@@ -124,6 +124,32 @@ impl<'a> Message<'a> {
         json.unwrap_or_default().into()
     }
 
+    /// Whether a message that begins with these bytes is durable.
+    pub fn begins_as_durable(mut bytes: &[u8]) -> bool {
+        matches!(Value::read(&mut bytes).and_then(Value::composite), Some((code::HEADER, [durable])) if durable.is_true())
+    }
+
+    /// Returns whether a JMS client has sent the message to a topic.
+    pub fn is_to_topic(&self) -> Option<bool> {
+        self.annotations.get("x-opt-jms-dest").number::<u8>().map(|kind| kind == 1)
+    }
+
+    /// Returns the topic, the partition, the offset and the timestamp of a delivery's record.
+    pub fn place(&self) -> Option<(&'a str, i32, i64, i64)> {
+        let [topic, partition, offset, timestamp] =
+            ["x-opt-topic", "x-opt-partition", "x-opt-offset", "x-opt-timestamp"].map(|name| self.delivery.get(name));
+        Some((topic.text()?, partition.number()?, offset.number()?, timestamp.number()?))
+    }
+
+    /// Returns a delivery without its message. It keeps the place and the count of failed attempts.
+    pub fn without_content(&self) -> Vec<u8> {
+        self.sections()
+            .filter(|(kind, ..)| *kind <= code::DELIVERY_ANNOTATIONS)
+            .flat_map(|(.., bytes)| bytes)
+            .copied()
+            .collect()
+    }
+
     pub fn ttl_ms(&self) -> Option<u32> {
         self.header.fields::<3>()[2].number().filter(|ms| *ms > 0)
     }

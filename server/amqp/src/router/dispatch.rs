@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt,
-    future::{BoxFuture, join_all},
+    future::{BoxFuture, join_all, ready},
 };
 use tidemark_server_gateway::Reservation;
 use tokio::{
@@ -29,7 +29,7 @@ use crate::{
 const OUTCOME_WITHIN: Duration = Duration::from_secs(60);
 /// How long a message waits for a receiver to appear, and for a receiver's credit.
 const RECEIVER_WITHIN: Duration = Duration::from_secs(5);
-const CREDIT_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const CREDIT_WITHIN: Duration = Duration::from_secs(30);
 /// A message that has other ways does not wait for receivers that have taken nothing for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(1);
 const SWEEP_EVERY: Duration = Duration::from_millis(250);
@@ -47,6 +47,12 @@ pub(super) struct Arrival {
     pub is_from_peer: bool,
     pub terms: Terms,
 }
+
+const FROM_CLIENT: Arrival = Arrival {
+    from: 0,
+    is_from_peer: false,
+    terms: Terms { reach: SITE | BELOW | ABOVE, hops: 0, has_choice: false, left_ms: i64::MAX },
+};
 
 /// A message on its way. Its result is unknown if this is dropped.
 pub(super) struct Transit {
@@ -134,16 +140,29 @@ impl Router {
         bytes: &[u8],
         origin: u64,
     ) -> Result<BoxFuture<'static, Outcome>> {
-        self.pass_on(
-            address,
-            bytes,
-            origin,
-            Arrival {
-                from: 0,
-                is_from_peer: false,
-                terms: Terms { reach: SITE | BELOW | ABOVE, hops: 0, has_choice: false, left_ms: i64::MAX },
-            },
-        )
+        self.pass_on(address, bytes, origin, FROM_CLIENT)
+    }
+
+    /// Sends a message of a committed transaction. One of this broker's nodes takes it even if it is full.
+    pub(crate) fn send_committed(
+        self: &Arc<Self>,
+        address: &Arc<str>,
+        message: &Restored,
+    ) -> BoxFuture<'static, Outcome> {
+        match self.node(address) {
+            Ok(Some(node)) => ready(node.keep(message, self.environment.now_ms())).boxed(),
+            _ => self.start(address, message, FROM_CLIENT),
+        }
+    }
+
+    /// Checks a message, and reserves its memory.
+    pub(crate) fn admit(&self, address: &str, bytes: &[u8], origin: u64) -> Result<Restored> {
+        TOO_LARGE.unless(bytes.len() <= MESSAGE_BYTES_MAX, "a message that is not stored can have up to 1 MiB")?;
+        let (parsed, now_ms) = (Message::parse(bytes)?, self.environment.now_ms());
+        let (expires_ms, due_ms) = (parsed.expires_ms(now_ms), parsed.due_ms(now_ms)?);
+        NOT_ALLOWED
+            .unless(due_ms.is_none() || address.starts_with(REPLY), "a message that is not stored cannot be delayed")?;
+        Ok(Restored { bytes: Reservation::default().hold(&self.budget, bytes.to_vec())?, origin, expires_ms, due_ms })
     }
 
     pub(super) fn pass_on(
@@ -153,14 +172,17 @@ impl Router {
         origin: u64,
         arrival: Arrival,
     ) -> Result<BoxFuture<'static, Outcome>> {
-        TOO_LARGE.unless(bytes.len() <= MESSAGE_BYTES_MAX, "a message that is not stored can have up to 1 MiB")?;
-        let (parsed, now_ms, since) = (Message::parse(bytes)?, self.environment.now_ms(), Instant::now());
-        let (expires_ms, due_ms) = (parsed.expires_ms(now_ms), parsed.due_ms(now_ms)?);
-        NOT_ALLOWED
-            .unless(due_ms.is_none() || address.starts_with(REPLY), "a message that is not stored cannot be delayed")?;
-        let message =
-            Restored { bytes: Reservation::default().hold(&self.budget, bytes.to_vec())?, origin, expires_ms, due_ms };
-        let by_message = expires_ms.filter(|_| arrival.from == 0).map(|ms| instant_of(ms, now_ms));
+        Ok(self.start(address, &self.admit(address, bytes, origin)?, arrival))
+    }
+
+    fn start(
+        self: &Arc<Self>,
+        address: &Arc<str>,
+        message: &Restored,
+        arrival: Arrival,
+    ) -> BoxFuture<'static, Outcome> {
+        let (now_ms, since) = (self.environment.now_ms(), Instant::now());
+        let by_message = message.expires_ms.filter(|_| arrival.from == 0).map(|ms| instant_of(ms, now_ms));
         let expires = by_message.unwrap_or_else(|| instant_of(arrival.terms.left_ms, 0)).min(since + CREDIT_WITHIN);
         let begin = || {
             let (done, outcome) = oneshot::channel();
@@ -186,14 +208,14 @@ impl Router {
                 None => self.dispatch_or_wait(table, transit),
             }
             self.resume(table, address);
-            return Ok(outcome.boxed());
+            return outcome.boxed();
         }
         let copies = table.ways(&transit).into_iter().map(|(_, way)| {
             let (copy, outcome) = begin();
             self.take_way(table, way, copy, false);
             outcome
         });
-        Ok(join_all(copies.collect::<Vec<_>>()).map(of_broadcast).boxed())
+        join_all(copies.collect::<Vec<_>>()).map(of_broadcast).boxed()
     }
 
     fn dispatch_or_wait(self: &Arc<Self>, table: &mut Table, transit: Transit) {
@@ -206,9 +228,12 @@ impl Router {
     /// Returns a message that must wait, and whether it has any way.
     fn dispatch(self: &Arc<Self>, table: &mut Table, transit: Transit) -> Option<(Transit, bool)> {
         if self.is_own(&transit.address) {
-            let taken =
-                table.nodes.get(&transit.address).map(|node| node.take(&transit.message, self.environment.now_ms()));
-            let _ = transit.done.send(taken.unwrap_or_else(|| Outcome::Rejected(gone())));
+            let outcome = match table.nodes.get(&transit.address) {
+                Some(node) => node.take(&transit.message, transit.expires, self.environment.now_ms()),
+                None => Some(Outcome::Rejected(gone())),
+            };
+            let Some(outcome) = outcome else { return Some((transit, true)) };
+            let _ = transit.done.send(outcome);
             return None;
         }
         let (mut ways, now) = (table.ways(&transit), Instant::now());

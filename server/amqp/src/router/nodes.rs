@@ -1,12 +1,17 @@
 //! Dynamic nodes, which JMS calls temporary queues and topics. They hold their messages in memory.
 
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use tidemark_server_gateway::Flags;
 use tidemark_system::Mutex;
+use tokio::time::{Instant, sleep};
 
 use super::{
     Router,
+    dispatch::CREDIT_WITHIN,
     table::{Entry, name_of_secret},
 };
 use crate::{
@@ -15,6 +20,10 @@ use crate::{
     message::{Filter, Restored},
     outlet::Outlet,
 };
+
+/// A full node refuses messages once its receivers have taken none for this long, so that it holds up no service.
+const STUCK_AFTER: Duration = Duration::from_secs(5);
+const ROOM_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) struct Node {
     /// The messages of a queue. It also has the flags of the one connection that may receive.
@@ -33,18 +42,42 @@ pub(super) fn gone() -> Fault {
     NOT_FOUND.because("the temporary queue or topic no longer exists")
 }
 
+fn full() -> Fault {
+    LIMIT.because("2 MiB of messages wait in the temporary queue or topic, and its receivers do not take them")
+}
+
 impl Node {
-    pub(super) fn take(&self, message: &Restored, now_ms: i64) -> Outcome {
+    fn outlets_for(&self, message: &Restored) -> Vec<Arc<Outlet>> {
         let subscribers = self.subscribers.as_ref().map(|all| all.lock().iter().filter_map(Weak::upgrade).collect());
         let mut outlets: Vec<_> = subscribers.unwrap_or_else(|| vec![self.store.clone()]);
         outlets.retain(|outlet| !outlet.inbox.lock().is_closed && outlet.filter.takes(&message.bytes, message.origin));
-        if outlets.iter().any(|outlet| outlet.is_full_for(message.due_ms)) {
-            return Outcome::Rejected(
-                LIMIT.because("2 MiB of messages wait in the temporary queue or topic, which is its limit"),
-            );
+        outlets
+    }
+
+    /// Returns false while a message must wait for room, and fails once that is hopeless.
+    fn has_room(&self, message: &Restored, deadline: Instant) -> Result<bool> {
+        let (mut has_room, now) = (true, Instant::now());
+        for outlet in self.outlets_for(message).iter().filter(|outlet| outlet.is_full_for(message.due_ms)) {
+            let since = *outlet.inbox.lock().full_since.get_or_insert(now);
+            if now >= deadline.min(since + STUCK_AFTER) {
+                return Err(full());
+            }
+            has_room = false;
         }
-        outlets.iter().for_each(|outlet| outlet.keep(message, now_ms));
+        Ok(has_room)
+    }
+
+    pub(super) fn keep(&self, message: &Restored, now_ms: i64) -> Outcome {
+        self.outlets_for(message).iter().for_each(|outlet| outlet.keep(message, now_ms));
         Outcome::Accepted
+    }
+
+    /// Returns `None` while the message must wait.
+    pub(super) fn take(&self, message: &Restored, deadline: Instant, now_ms: i64) -> Option<Outcome> {
+        match self.has_room(message, deadline) {
+            Ok(has_room) => has_room.then(|| self.keep(message, now_ms)),
+            Err(fault) => Some(Outcome::Rejected(fault)),
+        }
     }
 }
 
@@ -64,6 +97,17 @@ impl Router {
         let node = Node { store: Outlet::new(flags, Filter::default()), subscribers: is_topic.then(Mutex::default) };
         table.nodes.insert(address.clone(), node.into());
         OwnNode { router: self.clone(), address }
+    }
+
+    /// Waits until one of this broker's nodes has room for a transaction's messages.
+    pub(crate) async fn await_room(&self, address: &str, message: &Restored) -> Result {
+        let deadline = Instant::now() + CREDIT_WITHIN;
+        while let Ok(Some(node)) = self.node(address)
+            && !node.has_room(message, deadline)?
+        {
+            sleep(ROOM_PAUSE).await;
+        }
+        Ok(())
     }
 
     pub(super) fn is_own(&self, address: &str) -> bool {

@@ -61,6 +61,12 @@ pub(super) fn check_id(id: &str) -> Result<String> {
     LIMIT.unless(id.len() <= ID_BYTES_MAX, "an id can have 1,024 bytes").map(|()| id.to_owned())
 }
 
+/// Reads the headers by which RabbitMQ's clients ask for a queue that ends when it is unused.
+pub(super) fn unused_ms(frame: &Frame<'_>) -> Result<Option<i64>> {
+    let ms = frame.number::<u32>(&["x-expires"])?.map(i64::from);
+    Ok(ms.or((frame.get("auto-delete") == Some("true")).then_some(0)))
+}
+
 impl Stomp {
     pub fn new(wire: Wire, version: Version, session: String) -> Box<Self> {
         let (last_message, subscriptions, scanner, transactions, nodes, ordered, routed, has_failed, failed_receipt) =
@@ -145,7 +151,10 @@ impl Stomp {
     /// An unstored message takes its receipt along.
     async fn send(&mut self, frame: &Frame<'_>, receipt: &mut Option<String>) -> Handled {
         let client = self.wire.client.clone();
-        let address = client.address(&self.resolve(frame.required(&["destination"])?)?)?;
+        let destination = self.resolve(frame.required(&["destination"])?)?;
+        let is_topic = frame.get("destination-type").map(|kind| kind.eq_ignore_ascii_case("multicast"));
+        let mut address = self.during(client.target(&destination, is_topic, unused_ms(frame)?)).await??;
+        client.services.assume_queue(&mut address);
         let reply_to = frame.get("reply-to").map(|destination| self.resolve(destination)).transpose()?;
         let bytes = Bytes::from(to_message(frame, reply_to.as_deref(), client.services.cluster.now_ms())?);
         if self.transaction(frame)?.is_some() {

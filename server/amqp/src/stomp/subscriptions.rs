@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{
     Frame,
-    state::{Handled, Stomp, check_id},
+    state::{Handled, Stomp, check_id, unused_ms},
     write_message,
 };
 use crate::{
@@ -81,7 +81,9 @@ impl Stomp {
             address: self.resolve(&destination)?,
             is_topic: frame
                 .get("subscription-type")
-                .map_or(frame.first_of(DURABLE).is_some(), |kind| kind.eq_ignore_ascii_case("multicast")),
+                .map(|kind| kind.eq_ignore_ascii_case("multicast"))
+                .or(frame.first_of(DURABLE).map(|_| true)),
+            unused_ms: unused_ms(frame)?,
             browses: frame.get("browser") == Some("true"),
             selector: frame.get("selector").unwrap_or_default().to_owned(),
             no_local: frame.first_of(&["no-local", "activemq.noLocal"]) == Some("true"),
@@ -164,10 +166,14 @@ impl Stomp {
             {
                 (self.last_message, served) = (self.last_message + 1, place + 1);
                 let id = format!("{}-{}", self.session, self.last_message);
+                let bytes = message.take_bytes();
+                let parsed = Message::parse(&bytes)?;
+                let matched = own.receiver.matched_address(&parsed).map(|name| format!("/topic/{name}"));
+                let destination = matched.as_ref().unwrap_or(&own.destination);
                 let first =
-                    [("subscription", &*own.id), ("destination", &own.destination), ("message-id", &id), ("ack", &id)];
+                    [("subscription", &*own.id), ("destination", destination), ("message-id", &id), ("ack", &id)];
                 write_message(
-                    &Message::parse(&message.take_bytes())?,
+                    &parsed,
                     &first[..3 + usize::from(own.mode != Mode::Auto)],
                     self.version,
                     &mut self.wire.out,
