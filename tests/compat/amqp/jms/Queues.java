@@ -118,18 +118,24 @@ final class Queues {
             }
             s.note("again", got);
         });
+        // The fifth attempt succeeds, because Tidemark's pauses would stretch all ten over 75 seconds.
         all.add("poison", s -> {
             s.send(s.queue, "poison", "good");
             var connection = s.connect("jms.prefetchPolicy.all=0");
-            List<String> got = new ArrayList<>();
-            while (!got.contains("good") && got.size() < 30) {
+            List<String> attempts = new ArrayList<>();
+            List<String> others = new ArrayList<>();
+            long began = System.nanoTime();
+            while (attempts.size() < 5 || others.isEmpty()) {
                 try (var session = connection.createSession(Session.CLIENT_ACKNOWLEDGE)) {
                     var message = s.next(session.createConsumer(s.queue));
-                    got.add(Scene.show(message));
-                    if (got.contains("good")) message.acknowledge();
+                    boolean poison = message.getBody(String.class).equals("poison");
+                    (poison ? attempts : others).add(Scene.show(message));
+                    if (!poison || attempts.size() == 5) message.acknowledge();
                 }
             }
-            s.note("got", got);
+            s.note("attempts", attempts);
+            s.note("others", others);
+            s.note("paused", System.nanoTime() - began > 6_500_000_000L); // Pauses of 1, 2 and 4 seconds lie between five attempts.
             s.noteLeft();
         });
     }

@@ -24,6 +24,7 @@ final class Scenarios {
         Messages.addTo(scenarios);
         Times.addTo(scenarios);
         Queues.addTo(scenarios);
+        DeadLetters.addTo(scenarios);
         Topics.addTo(scenarios);
         Temporary.addTo(scenarios);
         Transactions.addTo(scenarios);
