@@ -28,6 +28,7 @@ final class Scenarios {
         Topics.addTo(scenarios);
         Temporary.addTo(scenarios);
         Transactions.addTo(scenarios);
+        Commits.addTo(scenarios);
         Spring.addTo(scenarios);
         Selectors.addTo(scenarios);
         var pool = Executors.newFixedThreadPool(16);
