@@ -26,6 +26,7 @@ final class Scenarios {
         Queues.addTo(scenarios);
         DeadLetters.addTo(scenarios);
         Topics.addTo(scenarios);
+        Addresses.addTo(scenarios);
         Temporary.addTo(scenarios);
         Transactions.addTo(scenarios);
         Commits.addTo(scenarios);

@@ -31,7 +31,7 @@ def observe(name):
     return "; ".join(notes)
 
 
-for module in ("frames", "delivery", "libraries"):
+for module in ("frames", "delivery", "libraries", "addresses"):
     importlib.import_module(module)
 names = [name for name in SCENARIOS if re.fullmatch(os.environ.get("SCENARIOS", ".*"), name)]
 for name, line in zip(names, ThreadPoolExecutor(12).map(observe, names), strict=True):

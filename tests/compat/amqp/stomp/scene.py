@@ -9,12 +9,12 @@ PATIENCE = 25  # A scenario waits this many seconds for something that must happ
 SCENARIOS = {}
 
 
-def scenario(*variants):
+def scenario(*variants, prefix="stomp"):
     """Registers a function under its name, once for each variant if there are any."""
 
     def register(function):
         for arguments in [[variant] for variant in variants] or [[]]:
-            SCENARIOS["-".join(["stomp", *function.__name__.split("_"), *arguments])] = function, arguments
+            SCENARIOS["-".join([prefix, *function.__name__.split("_"), *arguments])] = function, arguments
         return function
 
     return register
