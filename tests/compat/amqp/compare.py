@@ -1,4 +1,7 @@
-"""Compares two servers' lines. The arguments are ARTEMIS-FILE TIDEMARK-FILE, and --whole if all scenarios ran."""
+"""Compares two servers' lines. The arguments are ARTEMIS-FILE TIDEMARK-FILE [--whole] [--strict].
+
+--whole says that all scenarios ran, and --strict allows none of the listed differences.
+"""
 
 import re
 import sys
@@ -36,7 +39,8 @@ def problems(artemis, tidemark, listed, whole):
 
 
 def main():
-    artemis, tidemark, listed = read(sys.argv[1]), read(sys.argv[2]), read(HERE / "differences.txt")
+    artemis, tidemark = read(sys.argv[1]), read(sys.argv[2])
+    listed = {} if "--strict" in sys.argv else read(HERE / "differences.txt")
     found = list(problems(artemis, tidemark, listed, "--whole" in sys.argv))
     print(*found, f"amqp: {len(tidemark)} scenarios, {len(listed)} listed differences, {len(found)} problems", sep="\n")
     sys.exit(bool(found))
