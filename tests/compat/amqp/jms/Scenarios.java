@@ -32,6 +32,7 @@ final class Scenarios {
         Commits.addTo(scenarios);
         Spring.addTo(scenarios);
         Selectors.addTo(scenarios);
+        Limits.addTo(scenarios);
         var pool = Executors.newFixedThreadPool(16);
         var lines = scenarios.all.keySet().stream()
             .filter(name -> name.matches(System.getenv().getOrDefault("SCENARIOS", ".*")))
