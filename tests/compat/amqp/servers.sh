@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Starts the servers for this suite and for benches/amqp. Source it after setting `scratch`.
+# Starts the servers for this suite and for benches/amqp. Source it after setting `scratch`, and `pom` if other jars
+# than those of pom.xml are needed.
 #
 #   serve_artemis [JVM OPTION…]     sets amqp[artemis], stomp[artemis] and the process id `artemis`
 #   serve_tidemark [OPTION…]        sets amqp[tidemark], stomp[tidemark] and the process id `server`
@@ -9,7 +10,8 @@ suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/compat/brokers.sh
 . "$suite/../brokers.sh"
 packages=$cache/amqp
-jars=$packages/jars-$(cksum < "$suite/pom.xml" | cut -d' ' -f1)
+pom=${pom:-$suite/pom.xml}
+jars=$packages/jars-$(cksum < "$pom" | cut -d' ' -f1)
 classes=${scratch:?}/classes
 java=(java -cp "$classes:$jars/*")
 brief_jvm=(-Xmx512M -XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
@@ -27,7 +29,7 @@ compile_java() { # FILE…
   need javac default-jdk-headless
   if [ ! -e "$jars/complete" ]; then
     need mvn maven
-    mvn -q -B -f "$suite/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars" >&2
+    mvn -q -B -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars" >&2
     touch "$jars/complete"
   fi
   javac "${brief_jvm[@]/#/-J}" -Xlint -Werror -proc:none -encoding UTF-8 -cp "$jars/*" -d "$classes" "$@"
