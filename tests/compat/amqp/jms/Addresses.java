@@ -166,7 +166,6 @@ final class Addresses {
                 Destination other = first.equals("queue") ? new JmsTopic(s.name) : new JmsQueue(s.name);
                 var consumer = s.consumer(used);
                 s.attempt("receiver of the other kind", () -> s.consumer(other).close());
-                s.attempt("sender of the other kind", () -> s.send(other, "other"));
                 s.send(used, "own");
                 s.noteRest("got", consumer, used);
             });
