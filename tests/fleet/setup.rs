@@ -53,9 +53,14 @@ pub fn await_health(broker: &Broker) {
 
 /// Acknowledges all losses, after which nothing may need attention.
 pub fn acknowledge(broker: &Broker) {
+    acknowledge_until(broker, CHECK);
+}
+
+/// Acknowledges all losses until a check passes.
+pub fn acknowledge_until(broker: &Broker, check: &str) {
     until("only losses need attention", || {
         cli(broker, "cluster acknowledge --all");
-        cli(broker, CHECK).code == Some(0)
+        cli(broker, check).code == Some(0)
     });
 }
 

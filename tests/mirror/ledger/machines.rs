@@ -17,7 +17,7 @@ use super::{
     trial::{Condition, Trial, balance, rounds_and_seed},
 };
 use crate::{
-    fleet::setup::{acknowledge, await_problem, invite},
+    fleet::setup::{CHECK, acknowledge_until, await_problem, invite},
     program::{BINARY, CommandOutput, cli},
 };
 
@@ -162,7 +162,8 @@ impl Trial {
             now.ids().contains(&newest) && now.continues(&before)
         });
         if !self.is_early_release(CORE) && !self.is_early_release(EDGE) {
-            acknowledge(self.site.broker(CORE));
+            // The worker of the queue rejects some records all the time.
+            acknowledge_until(self.site.broker(CORE), &format!("{CHECK} --ignore dead-records"));
         }
     }
 
