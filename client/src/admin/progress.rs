@@ -67,7 +67,7 @@ impl Admin {
         partitions: &[PartitionProgress],
     ) -> Result<i32, ClientError> {
         let fit = |one: &PartitionProgress, version| match StoredQueue::decode(&one.state).filter(|_| version == 0) {
-            Some(state) => PartitionProgress { state: state.without_dead().encode().into(), ..one.clone() },
+            Some(state) => PartitionProgress { state: state.encode().into(), ..one.clone() },
             None => one.clone(),
         };
         let build = |version| ImportProgressRequest {

@@ -60,6 +60,8 @@ pub mod topic_pattern;
 #[doc(hidden)]
 pub mod undo;
 pub mod wanted_keys;
+#[doc(hidden)]
+pub mod whole_queue;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};
 pub use fields::TOPIC_NAME_LEN_MAX;

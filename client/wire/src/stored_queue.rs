@@ -5,12 +5,12 @@ use std::ops::Range;
 
 use tidemark_record::varint;
 
-use crate::{dead_ranges, queue::QueueCounts};
+use crate::{queue::QueueCounts, whole_queue::WholeQueue};
 
 /// No stored offset or count is larger, so their sums cannot overflow.
 pub const NUMBER_MAX: i64 = 1 << 61;
 /// The number of causes that a dead letter can have.
-const CAUSES: i64 = 3;
+pub(crate) const CAUSES: i64 = 3;
 
 /// Which records are finished. All offsets below `next_offset` are, except those in `unfinished`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,11 +35,6 @@ pub struct StoredQueue {
     pub unfinished: Vec<Unfinished>,
     /// The dead letters that are not written yet.
     pub letters: Vec<UnwrittenLetters>,
-    /// The dead records that have no letter, as ascending ranges that do not overlap. They count as finished. Only clusters
-    /// at level 3 have any.
-    pub dead: Vec<UnwrittenLetters>,
-    /// The number of rejected and exhausted records that have left this list without anybody's doing.
-    pub forgotten_dead: i64,
 }
 
 /// Consecutive records that wait for their next attempt.
@@ -109,44 +104,20 @@ impl StoredQueue {
         for UnwrittenLetters { offsets, attempts, cause } in &self.letters {
             write(&[offsets.start, offsets.end - offsets.start, (*attempts).into(), (*cause).into()]);
         }
-        if !self.dead.is_empty() || self.forgotten_dead > 0 {
-            write(&[self.forgotten_dead, self.dead.len() as i64]);
-            let mut end = 0;
-            for UnwrittenLetters { offsets, attempts, cause } in &self.dead {
-                write(&[
-                    offsets.start - end,
-                    offsets.end - offsets.start,
-                    i64::from(*attempts) * CAUSES + i64::from(*cause),
-                ]);
-                end = offsets.end;
-            }
-        }
         out
     }
 
-    /// Returns the state as level 2 has it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_dead(self) -> Self {
-        Self { dead: Vec::new(), forgotten_dead: 0, ..self }
+    /// Returns `None` if the bytes are damaged. The list of dead records, which level 3 adds, is left out.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        WholeQueue::decode(bytes).map(|whole| whole.state)
     }
 
-    /// Whether a record is on the list of dead ones.
-    #[doc(hidden)]
-    pub fn is_dead(&self, offset: i64) -> bool {
-        dead_ranges::within(&self.dead, offset..offset.saturating_add(1)).next().is_some()
-    }
-
-    /// Returns `None` if the bytes are damaged.
-    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let rest = &mut bytes;
+    pub(crate) fn read(rest: &mut &[u8]) -> Option<Self> {
         let [queue_id, next_offset, batch_epoch, letter_number, redrive_number, written_ms] = read(rest)?;
         let mut state = Self { queue_id, next_offset, letter_number, redrive_number, written_ms, ..Self::default() };
         state.batch_epoch = Some(i32::try_from(batch_epoch - 1).ok()?).filter(|epoch| *epoch >= 0);
         (state.counts, state.lost_originals) = (QueueCounts::of_values(read(rest)?), read(rest)?);
         let ([unfinished, letters], mut end) = (read(rest)?, 0);
-        let range =
-            |start: i64, len: i64, end_max: i64| (len > 0 && start + len <= end_max).then_some(start..start + len);
         for _ in 0..unfinished {
             let [gap, len, failures, delay_ms] = read(rest)?;
             let (offsets, is_redriven) = (range(end + gap, len, next_offset)?, failures & 1 == 1);
@@ -160,22 +131,11 @@ impl StoredQueue {
                 (range(start, len, start + i64::from(i32::MAX))?, (cause < CAUSES).then_some(cause as u8)?);
             state.letters.push(UnwrittenLetters { offsets, attempts: attempts.try_into().ok()?, cause });
         }
-        if !rest.is_empty() {
-            let ([forgotten, dead], mut end) = (read(rest)?, 0);
-            state.forgotten_dead = forgotten;
-            for _ in 0..dead {
-                let [gap, len, death] = read(rest)?;
-                let offsets = range(end + gap, len, NUMBER_MAX)?;
-                end = offsets.end;
-                let attempts = (death / CAUSES).try_into().ok()?;
-                state.dead.push(UnwrittenLetters { offsets, attempts, cause: (death % CAUSES) as u8 });
-            }
-        }
-        rest.is_empty().then_some(state)
+        Some(state)
     }
 
     /// Returns all unfinished ranges. The last is that of the records which were never delivered.
-    fn all_unfinished(&self) -> impl Iterator<Item = Unfinished> {
+    pub(crate) fn all_unfinished(&self) -> impl Iterator<Item = Unfinished> {
         self.unfinished
             .iter()
             .cloned()
@@ -198,8 +158,6 @@ impl StoredQueue {
         let (theirs, mut common): (Vec<_>, _) = (other.all_unfinished().collect(), Vec::new());
         let written_ms = self.written_ms.max(other.written_ms);
         for own in Vec::from_iter(self.all_unfinished()) {
-            dead_ranges::within(&other.dead, own.offsets.clone())
-                .for_each(|one| dead_ranges::insert(&mut self.dead, one));
             let first = theirs.partition_point(|one| one.offsets.end <= own.offsets.start);
             common.extend(theirs[first..].iter().take_while(|one| one.offsets.start < own.offsets.end).map(|one| {
                 Unfinished {
@@ -222,13 +180,11 @@ impl StoredQueue {
         offset < next.map_or(self.next_offset, |next| next.offsets.start)
     }
 
-    /// Counts ascending offsets as accepted, unless they are finished and not dead.
+    /// Counts ascending offsets as accepted, unless they are finished.
     pub fn accept(&mut self, offsets: &[i64]) {
         let mut other = Self::default();
         for &offset in offsets {
-            let was_dead = !dead_ranges::remove(&mut self.dead, offset..offset + 1).is_empty();
-            self.counts.redriven += i64::from(was_dead);
-            self.counts.accepted += i64::from(was_dead || !self.is_finished(offset));
+            self.counts.accepted += i64::from(!self.is_finished(offset));
             let offsets = std::mem::replace(&mut other.next_offset, offset + 1)..offset;
             other.unfinished.extend((!offsets.is_empty()).then(|| Unfinished { offsets, ..Unfinished::default() }));
         }
@@ -245,11 +201,6 @@ impl StoredQueue {
             self.letters
                 .extend(places(&letters.offsets).into_iter().map(|offsets| UnwrittenLetters { offsets, ..letters }));
         }
-        for dead in std::mem::take(&mut self.dead) {
-            for offsets in places(&dead.offsets) {
-                dead_ranges::insert(&mut self.dead, UnwrittenLetters { offsets, ..dead });
-            }
-        }
     }
 
     /// Makes ranges unfinished. All their offsets must have counted as finished.
@@ -260,7 +211,6 @@ impl StoredQueue {
 
     /// Forgets the offsets from `end` on, because other records will get them.
     pub fn limit(&mut self, end: i64) {
-        dead_ranges::remove(&mut self.dead, end..i64::MAX);
         if end < self.next_offset {
             let unwritten: i64 = self.letters.iter().map(|one| one.offsets.end - one.offsets.start).sum();
             let earlier = if self.lost_originals[0] > self.redrive_number { self.lost_originals[1] } else { end };
@@ -271,7 +221,11 @@ impl StoredQueue {
     }
 }
 
-fn read<const N: usize>(bytes: &mut &[u8]) -> Option<[i64; N]> {
+pub(crate) fn range(start: i64, len: i64, end_max: i64) -> Option<Range<i64>> {
+    (len > 0 && start + len <= end_max).then_some(start..start + len)
+}
+
+pub(crate) fn read<const N: usize>(bytes: &mut &[u8]) -> Option<[i64; N]> {
     let mut numbers = [0; N];
     for number in &mut numbers {
         *number = varint::read_i64(bytes).filter(|number| (0..=NUMBER_MAX).contains(number))?;

@@ -280,7 +280,7 @@ async fn move_groups(
         groups
             .values_mut()
             .flat_map(|group| &mut group.states)
-            .for_each(|(_, state)| state.0.lost_originals = [state.0.letter_number, 0]);
+            .for_each(|(_, own)| own.0.state.lost_originals = [own.0.state.letter_number, 0]);
     }
     let mut report = PromotionReport { warnings, ..PromotionReport::default() };
     if !rules.overwrites_group_offsets {

@@ -1,7 +1,7 @@
 //! Joins what the source's groups had finished before a break with what they have finished since. The new source knows
 //! nothing of the records that only the copy has.
 
-use tidemark_client::wire::continuation::Continuation;
+use tidemark_client::wire::{continuation::Continuation, whole_queue::WholeQueue};
 
 use super::{
     Keys, Values,
@@ -16,7 +16,7 @@ pub(crate) fn with_former(mut groups: GroupOffsets, values: &Values, keys: &Keys
         if group.is_share_group != is_share_group {
             continue;
         }
-        for (partition, mut state) in
+        for (partition, mut whole) in
             former.offsets.iter().filter_map(|(index, _)| Some((*index, former.state_of(*index)?)))
         {
             if let Some(mut newer) = group.state_of(partition) {
@@ -24,14 +24,14 @@ pub(crate) fn with_former(mut groups: GroupOffsets, values: &Values, keys: &Keys
                 newer.translate(|offsets| {
                     map.range_to_source(offsets).iter().flat_map(|known| map.range_to_copy(known)).collect()
                 });
-                newer.reopen(map.only_in_copy());
-                newer.advance(&state);
-                state = newer;
+                newer.state.reopen(map.only_in_copy());
+                newer.advance(&whole);
+                whole = newer;
             }
             group.offsets.retain(|(index, _)| *index != partition);
             group.states.retain(|(index, _)| *index != partition);
-            group.offsets.push((partition, state.start_offset()));
-            group.states.push((partition, EncodedState(state)));
+            group.offsets.push((partition, whole.state.start_offset()));
+            group.states.push((partition, EncodedState(whole)));
         }
     }
     groups
@@ -41,7 +41,7 @@ pub(crate) fn with_former(mut groups: GroupOffsets, values: &Values, keys: &Keys
 pub(crate) fn skip_unfinished(groups: &mut GroupOffsets) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, group) in groups.iter_mut().filter(|(_, group)| !group.is_share_group) {
-        for (partition, EncodedState(state)) in std::mem::take(&mut group.states) {
+        for (partition, EncodedState(WholeQueue { state, .. })) in std::mem::take(&mut group.states) {
             group
                 .offsets
                 .iter_mut()

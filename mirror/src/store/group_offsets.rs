@@ -11,6 +11,7 @@ use tidemark_client::{
     wire::{
         continuation::OffsetMap,
         stored_queue::{NUMBER_MAX, StoredQueue},
+        whole_queue::WholeQueue,
     },
 };
 
@@ -37,7 +38,7 @@ pub(crate) struct Offsets {
 /// The state of a queue, which JSON has as Base64.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct EncodedState(pub StoredQueue);
+pub(crate) struct EncodedState(pub WholeQueue);
 
 impl TryFrom<String> for EncodedState {
     type Error = &'static str;
@@ -46,7 +47,7 @@ impl TryFrom<String> for EncodedState {
         BASE64_STANDARD
             .decode(text)
             .ok()
-            .and_then(|bytes| StoredQueue::decode(&bytes))
+            .and_then(|bytes| WholeQueue::decode(&bytes))
             .map(Self)
             .ok_or("the state is damaged")
     }
@@ -61,11 +62,12 @@ impl From<EncodedState> for String {
 impl Offsets {
     /// Returns what the group has finished in a partition. A mirror of an earlier release updates only the offsets, so a
     /// state counts only if it begins there.
-    pub fn state_of(&self, partition: i32) -> Option<StoredQueue> {
+    pub fn state_of(&self, partition: i32) -> Option<WholeQueue> {
         let (_, offset) = self.offsets.iter().find(|(index, _)| *index == partition)?;
-        let whole = self.states.iter().find(|(index, state)| *index == partition && state.0.start_offset() == *offset);
+        let whole =
+            self.states.iter().find(|(index, state)| *index == partition && state.0.state.start_offset() == *offset);
         Some(whole.map_or_else(
-            || StoredQueue::finished_before((*offset).clamp(0, NUMBER_MAX / 4), []),
+            || StoredQueue::finished_before((*offset).clamp(0, NUMBER_MAX / 4), []).into(),
             |(_, state)| state.0.clone(),
         ))
     }
@@ -74,14 +76,14 @@ impl Offsets {
 /// Replaces the source's offsets in one partition by those of the copy.
 pub(crate) fn translate(groups: &mut GroupOffsets, map: &OffsetMap) {
     for group in groups.values_mut() {
-        let Some(mut state) = group.state_of(map.partition) else { continue };
-        state.translate(|offsets| map.range_to_copy(offsets));
+        let Some(mut whole) = group.state_of(map.partition) else { continue };
+        whole.translate(|offsets| map.range_to_copy(offsets));
         group
             .offsets
             .iter_mut()
             .filter(|(index, _)| *index == map.partition)
-            .for_each(|(_, offset)| *offset = state.start_offset());
-        group.states.iter_mut().filter(|(index, _)| *index == map.partition).for_each(|(_, own)| own.0 = state.clone());
+            .for_each(|(_, offset)| *offset = whole.state.start_offset());
+        group.states.iter_mut().filter(|(index, _)| *index == map.partition).for_each(|(_, own)| own.0 = whole.clone());
     }
 }
 
@@ -90,7 +92,7 @@ async fn with_states(
     cluster: &Client,
     group: &str,
     is_share_group: bool,
-) -> Result<Vec<(CommittedOffset, Option<StoredQueue>)>, ClientError> {
+) -> Result<Vec<(CommittedOffset, Option<WholeQueue>)>, ClientError> {
     if !is_share_group {
         return Ok(of_group(cluster, group, false).await?.into_iter().map(|one| (one, None)).collect());
     }
@@ -101,7 +103,7 @@ async fn with_states(
         .or_else(|error| if is_unfit(&error) { Ok(Vec::new()) } else { Err(error) })?;
     Ok(exported
         .into_iter()
-        .map(|one| (CommittedOffset::new(one.topic, one.partition, one.offset), StoredQueue::decode(&one.state)))
+        .map(|one| (CommittedOffset::new(one.topic, one.partition, one.offset), WholeQueue::decode(&one.state)))
         .collect())
 }
 

@@ -11,6 +11,7 @@ use tidemark_client::{
         own_topics::is_carried_table,
         progress::{ADVANCE_GROUP, ADVANCE_QUEUE, PartitionProgress},
         stored_queue::StoredQueue,
+        whole_queue::WholeQueue,
     },
 };
 use tokio::time::{Instant, sleep};
@@ -207,7 +208,7 @@ async fn plan(
     if fits {
         start.not_owed_end = start.map.to_copy(report.copied);
     }
-    for (worker, EncodedState(mut state)) in report.workers {
+    for (worker, EncodedState(WholeQueue { mut state, .. })) in report.workers {
         state.limit(if fits { report.copied } else { 0 });
         let unfinished = state
             .unfinished

@@ -89,7 +89,7 @@ impl Work {
         let mut states = Vec::new();
         for (name, offsets) in groups.get(&copy.name).into_iter().flatten() {
             let worker = if offsets.is_share_group { Worker::Queue(name.clone()) } else { Worker::Group(name.clone()) };
-            states.extend(offsets.state_of(map.partition).map(|state| (worker, state)));
+            states.extend(offsets.state_of(map.partition).map(|whole| (worker, whole.state)));
         }
         if let Some(ledger) = self.commands_of(&copy.name) {
             states.push((Worker::Commands, ledger.finished(copy.id, map.partition).await.map_err(CopyError::Retry)?));
@@ -101,17 +101,8 @@ impl Work {
             let StoredQueue { next_offset, unfinished, letters, written_ms, mut counts, .. } = state;
             // This machine reports that loss itself.
             counts.removed = 0;
-            (
-                worker,
-                EncodedState(StoredQueue {
-                    next_offset,
-                    unfinished,
-                    letters,
-                    written_ms,
-                    counts,
-                    ..StoredQueue::default()
-                }),
-            )
+            let state = StoredQueue { next_offset, unfinished, letters, written_ms, counts, ..StoredQueue::default() };
+            (worker, EncodedState(state.into()))
         });
         let (workers, copied): (Vec<_>, _) = (workers.collect(), map.last_span(end).at_source().end);
         if sent

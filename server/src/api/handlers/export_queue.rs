@@ -30,10 +30,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ExportQueueReque
 async fn export(context: &RequestContext, group_id: &str) -> Result<Vec<PartitionProgress>, ShareError> {
     share::authorize(context, Operation::Describe, group_id)?;
     let (states, image) = (context.broker.groups.export_queue(group_id).await?, context.broker.controller.image());
-    let shown = states.into_iter().filter_map(|((topic_id, partition), state)| {
+    let shown = states.into_iter().filter_map(|((topic_id, partition), whole)| {
         let topic = image.topic_by_id(topic_id).filter(|topic| context.may_describe_topic(&topic.name))?.name.clone();
-        let state = if context.version == 0 { state.without_dead() } else { state };
-        Some(PartitionProgress { topic, partition, offset: state.start_offset(), state: state.encode().into() })
+        let state = if context.version == 0 { whole.state.encode() } else { whole.encode() };
+        Some(PartitionProgress { topic, partition, offset: whole.state.start_offset(), state: state.into() })
     });
     Ok(shown.collect())
 }

@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 use tidemark_wire::{
     progress::{ADVANCE_GROUP, ADVANCE_QUEUE, ImportProgressRequest, ImportProgressResponse, REPLACE_QUEUE},
     shape::Shape,
-    stored_queue::StoredQueue,
+    whole_queue::WholeQueue,
 };
 
 use crate::{
@@ -54,8 +54,8 @@ async fn import(context: &RequestContext, request: &ImportProgressRequest) -> Re
             for (id, one) in ids.iter().zip(partitions) {
                 let state = Some(&one.state)
                     .filter(|state| state.len() <= STATE_BYTES_MAX)
-                    .and_then(|state| StoredQueue::decode(state))
-                    .map(|state| if image.allows(Format::ShareGroup, 1) { state } else { state.without_dead() });
+                    .and_then(|state| WholeQueue::decode(state))
+                    .map(|whole| if image.allows(Format::ShareGroup, 1) { whole } else { whole.state.into() });
                 groups
                     .import_queue(group_id, *id, &state.ok_or(ResponseError::InvalidRequest)?, *action == ADVANCE_QUEUE)
                     .await?;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tidemark_wire::{queue::QueueState, queue_links::UpdateQueueTransactionRequest, stored_queue::StoredQueue};
+use tidemark_wire::{queue::QueueState, queue_links::UpdateQueueTransactionRequest, whole_queue::WholeQueue};
 use tokio::{sync::oneshot, time::timeout};
 
 use super::{
@@ -45,7 +45,7 @@ impl Group {
     }
 
     /// Returns a stored state with the offsets of committed transactions finished.
-    pub(super) fn with_accepted(&self, id: PartitionId, state: &QueueState) -> Result<StoredQueue, GroupError> {
+    pub(super) fn with_accepted(&self, id: PartitionId, state: &QueueState) -> Result<WholeQueue, GroupError> {
         let mut stored = decoded(state)?;
         for (_, accepted) in self.accepted_in(id).filter(|(_, one)| one.stage == Stage::Committed) {
             stored.accept(&accepted.offsets);
@@ -61,7 +61,11 @@ impl Group {
             return Ok(state.clone());
         }
         let stored = self.with_accepted(id, state)?;
-        Ok(QueueState { start_offset: stored.start_offset(), records: stored.encode().into(), ..QueueState::default() })
+        Ok(QueueState {
+            start_offset: stored.state.start_offset(),
+            records: stored.encode().into(),
+            ..QueueState::default()
+        })
     }
 
     /// Returns the sets that are not needed once a state is written, reset or deleted.
@@ -70,7 +74,7 @@ impl Group {
         let stored = std::cell::LazyCell::new(|| kept.and_then(|state| decoded(state).ok()).unwrap_or_default());
         let is_applied = |one: &Accepted| {
             one.stage == Stage::Committed
-                && one.offsets.iter().all(|offset| stored.is_finished(*offset) && !stored.is_dead(*offset))
+                && one.offsets.iter().all(|offset| stored.state.is_finished(*offset) && !stored.is_dead(*offset))
         };
         self.accepted_in(id).filter(|(_, one)| kept.is_none() || is_applied(one)).map(|(key, _)| *key).collect()
     }

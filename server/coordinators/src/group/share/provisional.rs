@@ -12,7 +12,7 @@ use crate::group::{
 impl Group {
     fn has_had_workers(&self) -> bool {
         let is_used = |state| {
-            decoded(state).map_or(true, |own| {
+            decoded(state).map(|whole| whole.state).map_or(true, |own| {
                 own.counts.accepted + own.counts.rejected + own.counts.exhausted > 0 || !own.unfinished.is_empty()
             })
         };

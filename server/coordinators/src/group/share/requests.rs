@@ -95,7 +95,7 @@ impl GroupShard {
                 positions.extend(state.map(|state| GroupPosition {
                     group: id.to_string(),
                     partition: start.id.1,
-                    offset: state.start_offset(),
+                    offset: state.state.start_offset(),
                     state: state.encode().into(),
                     ..Default::default()
                 }));

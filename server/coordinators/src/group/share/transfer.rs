@@ -3,20 +3,22 @@
 use tidemark_wire::{
     queue::QueueState,
     stored_queue::{NUMBER_MAX, StoredQueue},
+    whole_queue::WholeQueue,
 };
 
 use super::group::PartitionId;
 use crate::group::{GroupCoordinator, GroupError};
 
 /// Decodes a state, and applies its reset.
-pub(super) fn decoded(state: &QueueState) -> Result<StoredQueue, GroupError> {
+pub(super) fn decoded(state: &QueueState) -> Result<WholeQueue, GroupError> {
     let stored =
-        if state.records.is_empty() { Some(StoredQueue::default()) } else { StoredQueue::decode(&state.records) };
-    let stored = stored.ok_or(GroupError::Unknown)?;
-    Ok(match state.is_reset {
-        true => StoredQueue { next_offset: state.start_offset.clamp(0, NUMBER_MAX), unfinished: Vec::new(), ..stored },
-        false => stored,
-    })
+        if state.records.is_empty() { Some(WholeQueue::default()) } else { WholeQueue::decode(&state.records) };
+    let mut stored = stored.ok_or(GroupError::Unknown)?;
+    if state.is_reset {
+        stored.state.next_offset = state.start_offset.clamp(0, NUMBER_MAX);
+        stored.state.unfinished.clear();
+    }
+    Ok(stored)
 }
 
 impl GroupCoordinator {
@@ -28,7 +30,7 @@ impl GroupCoordinator {
 
     /// Returns the states, sorted by partition.
     #[doc(hidden)]
-    pub async fn export_queue(&self, id: &str) -> Result<Vec<(PartitionId, StoredQueue)>, GroupError> {
+    pub async fn export_queue(&self, id: &str) -> Result<Vec<(PartitionId, WholeQueue)>, GroupError> {
         self.confirm_shard(id).await?;
         self.read_share(id, |group| {
             group
@@ -45,7 +47,7 @@ impl GroupCoordinator {
         &self,
         id: &str,
         partition: PartitionId,
-        given: &StoredQueue,
+        given: &WholeQueue,
         advances: bool,
     ) -> Result<(), GroupError> {
         self.change_share(id, true, &mut |group, at| {
@@ -56,15 +58,16 @@ impl GroupCoordinator {
             group.first_sight(topics.name_of(partition.0).ok_or(GroupError::CoordinatorNotAvailable)?, &topics);
             let own = group.states.get(&partition).filter(|_| advances).map(decoded).transpose()?;
             // The leader epochs of the other cluster mean nothing here.
-            let mut new = own.clone().unwrap_or_else(|| StoredQueue { batch_epoch: None, ..given.clone() });
+            let state = StoredQueue { batch_epoch: None, ..given.state.clone() };
+            let mut new = own.clone().unwrap_or_else(|| WholeQueue { state, ..given.clone() });
             if let Some(own) = own {
                 new.advance(given);
-                if (own.next_offset, &own.unfinished) == (new.next_offset, &new.unfinished) {
+                if (own.state.next_offset, &own.state.unfinished) == (new.state.next_offset, &new.state.unfinished) {
                     return Ok(Vec::new());
                 }
             }
 
-            let (start_offset, records) = (new.start_offset(), new.encode().into());
+            let (start_offset, records) = (new.state.start_offset(), new.encode().into());
             Ok(vec![(partition, Some(QueueState { leader_epoch: -1, start_offset, records, ..QueueState::default() }))])
         })
         .await

@@ -4,6 +4,7 @@
 use tidemark_wire::{
     queue::DELAY_MS_MAX,
     stored_queue::{NUMBER_MAX, StoredQueue, Unfinished, UnwrittenLetters},
+    whole_queue::WholeQueue,
 };
 
 use super::states::{Cause, Letters, RecordStates, Run, State};
@@ -26,7 +27,7 @@ impl RecordStates {
             attempts: one.attempts,
             cause: one.cause as u8,
         };
-        let stored = StoredQueue {
+        let state = StoredQueue {
             queue_id: self.queue_id,
             next_offset: self.next_offset,
             batch_epoch: self.batch_epoch,
@@ -37,23 +38,21 @@ impl RecordStates {
             lost_originals: [self.lost.below_number, self.lost.from_offset],
             unfinished: unfinished.collect(),
             letters: self.letters.iter().map(unwritten).collect(),
-            dead: self.dead.ranges.clone(),
-            forgotten_dead: self.dead.forgotten,
         };
-        stored.encode()
+        WholeQueue { state, dead: self.dead.ranges.clone(), forgotten_dead: self.dead.forgotten }.encode()
     }
 
     /// Returns `None` if the bytes are damaged. A wrong wall clock can shorten a delay, and never makes it longer than
     /// it was at the write.
     pub fn decode(bytes: &[u8], now_ms: u64, wall_ms: i64) -> Option<Self> {
-        let stored = StoredQueue::decode(bytes)?;
+        let WholeQueue { state: stored, dead, forgotten_dead } = WholeQueue::decode(bytes)?;
         let StoredQueue { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, .. } = stored;
         let mut states =
             Self { queue_id, next_offset, batch_epoch, letter_number, redrive_number, counts, ..Self::default() };
         [states.lost.below_number, states.lost.from_offset] = stored.lost_originals;
         let passed_ms = (wall_ms.max(0) - stored.written_ms).max(0);
-        states.dead.ranges = stored.dead;
-        states.dead.forgotten = stored.forgotten_dead;
+        states.dead.ranges = dead;
+        states.dead.forgotten = forgotten_dead;
         // A promotion or a restore may have made dead records unfinished.
         states.revive(next_offset..i64::MAX);
         for Unfinished { offsets, failures, is_redriven, delay_ms } in stored.unfinished {
