@@ -17,14 +17,12 @@ use kafka_protocol::{
         produce_request::{PartitionProduceData, TopicProduceData},
     },
 };
+use tidemark_jobs::Next;
 use tidemark_wire::{
     queue::{DEAD_LETTER_SETTINGS, QueueState, UpdateQueueStateRequest},
     queue_links::UpdateQueueTransactionRequest,
 };
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 
 use super::{leaders::inform_new_leaders, letter_owner};
 use crate::{
@@ -61,16 +59,11 @@ pub(crate) fn serve_queues(
     stop: watch::Receiver<bool>,
 ) -> impl Future<Output = ()> + use<> {
     broker.queues.start(Box::new(Services(Arc::downgrade(broker))), stop);
-    let (queues, partitions) = (broker.queues.clone(), broker.partitions.clone());
+    let (jobs, queues, partitions) = (broker.jobs.clone(), broker.queues.clone(), broker.partitions.clone());
     let loading = async move {
-        loop {
-            if queues.load_stored() {
-                let _ = timeout(LOAD_INTERVAL, partitions.queue_configured()).await;
-            } else {
-                partitions.queue_configured().await;
-            }
-            sleep(LOAD_PAUSE).await;
-        }
+        let job = jobs.job("queue-holds", "stored queues are not loaded, so retention deletes none of their records");
+        let load = || async { if queues.load_stored() { Next::Within(LOAD_INTERVAL) } else { Next::Woken } };
+        job.woken_by(partitions.queue_configured()).pausing(LOAD_PAUSE).run(load).await;
     };
     join(loading, inform_new_leaders(broker.groups.clone(), Arc::downgrade(broker))).map(drop)
 }

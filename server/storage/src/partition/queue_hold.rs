@@ -7,6 +7,8 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
+use tokio::sync::Notify;
+
 use super::{Partition, Partitions, append::AppendError, settings::PartitionSettings};
 use crate::{
     log::Log,
@@ -114,10 +116,10 @@ impl Partitions {
         has_queues.then_some(unloaded)
     }
 
-    /// Resolves when the settings of a partition with a stored queue are about to change.
+    /// Is notified when the settings of a partition with a stored queue are about to change.
     #[doc(hidden)]
-    pub async fn queue_configured(&self) {
-        self.queue_configured.notified().await;
+    pub fn queue_configured(&self) -> &Notify {
+        &self.queue_configured
     }
 }
 
