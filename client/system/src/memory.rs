@@ -19,8 +19,11 @@ const SMALL_BYTES: usize = 1024;
 pub const CRITICAL_HELD_BYTES: usize = 16 << 10;
 /// How often a message is in memory while it is converted and sent.
 const COPIES: u64 = 3;
-/// The use is measured when somebody asks for it, and at most once in this time.
-const MEASURE_AFTER: Duration = Duration::from_millis(2);
+/// The use is measured when somebody asks for it, and the result is kept until memory may have become scarce, within these
+/// bounds.
+const KEPT_MS: [u64; 2] = [2, 100];
+/// No process fills new memory faster.
+const GROWTH_BYTES_PER_MS: u64 = 8 << 20;
 
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 static STALLED_CLIENTS: AtomicU64 = AtomicU64::new(0);
@@ -142,7 +145,8 @@ pub fn stalled_clients() -> u64 {
 #[allow(clippy::disallowed_methods, reason = "this module wraps the operating system's API")]
 pub fn used_bytes() -> u64 {
     let mut used = USED.lock();
-    used.take_if(|(at, _)| at.elapsed() >= MEASURE_AFTER);
+    let kept_ms = |bytes| (LIMIT.load(Relaxed) / 2).saturating_sub(bytes) / GROWTH_BYTES_PER_MS;
+    used.take_if(|(at, bytes)| at.elapsed() >= Duration::from_millis(kept_ms(*bytes).clamp(KEPT_MS[0], KEPT_MS[1])));
     let measure = || std::fs::read_to_string("/proc/self/status").ok().and_then(|text| anonymous_bytes(&text));
     used.get_or_insert_with(|| (Instant::now(), measure().unwrap_or(0))).1
 }
