@@ -96,3 +96,21 @@ async fn a_higher_priority_overtakes_within_the_look_ahead() -> Result {
     assert_eq!(bodies(&worker.drain(0, 999).await?).pop().unwrap(), "low");
     Ok(())
 }
+
+#[tokio::test]
+async fn what_was_acquired_in_advance_keeps_its_order_and_returns_to_the_queue() -> Result {
+    let broker = start();
+    connect(&broker).await.send_all("q", (0..500).map(|number| text(&number.to_string()))).await?;
+    let mut fast = listen(&broker, "q", 0).await;
+    for number in 0..400 {
+        let released = (number % 100 == 60).then_some(Field::Composite(code::RELEASED, &[]));
+        for outcome in released.into_iter().chain([ACCEPTED]) {
+            fast.flow(0, 1, false).await;
+            assert_eq!(answer(&mut fast, outcome).await.body(), number.to_string());
+        }
+    }
+    until("the receiver holds nothing", || {
+        counts(&broker, "q", ["accepted", "in_progress", "waiting"]) == [400, 0, 100]
+    });
+    Ok(())
+}

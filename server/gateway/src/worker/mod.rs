@@ -1,6 +1,7 @@
 //! The records of a share group for a protocol's clients: `worker` deals them, and each comes with a `lease`.
 
 mod lease;
+mod pace;
 #[allow(clippy::module_inception)]
 mod worker;
 

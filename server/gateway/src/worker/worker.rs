@@ -19,10 +19,13 @@ use tidemark_system::memory;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     task::JoinHandle,
-    time::{Instant, sleep},
+    time::{Instant, sleep, sleep_until},
 };
 
-use super::lease::{Ended, Ending, Lease, Lock, Order, Orders, settle};
+use super::{
+    lease::{Ended, Ending, Lease, Lock, Order, Orders, settle},
+    pace::{AHEAD_HOLD, Pace},
+};
 use crate::{GuardedRecord, LocalCluster, Protocol};
 
 /// The records of a broker that has failed reach other members after this time.
@@ -84,6 +87,9 @@ pub struct Worker<C: Consumers> {
     members: watch::Receiver<Vec<C::Member>>,
     /// The records for which no member has had room.
     held: VecDeque<(Lock, C::Message)>,
+    /// Whether they were acquired in advance.
+    is_ahead: bool,
+    pace: Pace,
     orders: Orders,
     inbox: mpsc::UnboundedReceiver<Order>,
     ledger: Ledger,
@@ -134,8 +140,21 @@ impl<C: Consumers> Worker<C> {
         consumers: C,
         members: watch::Receiver<Vec<C::Member>>,
     ) -> Self {
-        let ((sender, inbox), (held, ledger)) = (mpsc::unbounded_channel(), Default::default());
-        Self { orders: Orders(sender), peek: None, protocol, consumers, queue, from, members, held, inbox, ledger }
+        let ((sender, inbox), (peek, held, is_ahead, pace, ledger)) = (mpsc::unbounded_channel(), Default::default());
+        Self {
+            orders: Orders(sender),
+            peek,
+            protocol,
+            consumers,
+            queue,
+            from,
+            members,
+            held,
+            is_ahead,
+            pace,
+            inbox,
+            ledger,
+        }
     }
 
     /// Leaves the records that [`Consumers::wants`] declines to other workers.
@@ -162,18 +181,23 @@ impl<C: Consumers> Worker<C> {
             {
                 Box::pin(self.regain()).await;
             }
-            self.hand_out();
+            // What was acquired in advance must not overtake a record that goes back.
+            if !self.is_ahead || self.ledger.returned.is_empty() {
+                self.hand_out();
+            }
             let is_leaving = !self.ledger.flushes.is_empty();
-            if is_leaving || !self.ledger.returned.is_empty() || acquired_at.elapsed() >= HOLD_MAX {
+            let held_until = acquired_at + if self.is_ahead { AHEAD_HOLD } else { HOLD_MAX };
+            if is_leaving || !self.ledger.returned.is_empty() || Instant::now() >= held_until {
                 self.return_held();
             }
+            self.is_ahead &= !self.held.is_empty();
             // A wait would create a deleted group again.
             waiting.take_if(|_| self.members.borrow().is_empty()).iter().for_each(JoinHandle::abort);
             settling.take_if(|task| task.is_finished());
             if !self.ledger.returned.is_empty() {
                 settle(&self.queue, take(&mut self.ledger.returned)).await;
             }
-            if settling.is_none() && (is_leaving || !self.ledger.finished.is_empty()) {
+            if settling.is_none() && (is_leaving || self.must_settle()) {
                 let (queue, finished, flushes) =
                     (self.queue.clone(), take(&mut self.ledger.finished), take(&mut self.ledger.flushes));
                 settling = Some(self.protocol.cluster.spawn(Box::pin(async move {
@@ -187,10 +211,10 @@ impl<C: Consumers> Worker<C> {
             }
             let room = if waiting.is_none() || !self.ledger.searches.is_empty() { self.total_room() } else { 0 };
             // The room may follow an order that has not been taken yet.
-            if self.take_orders() && (room == 0 || !self.ledger.returned.is_empty()) {
+            if self.take_orders() && (room == 0 || !self.ledger.returned.is_empty() || !self.held.is_empty()) {
                 continue;
             } else if room > 0 && self.held.is_empty() && broker.topic(self.queue.topic()).is_some() {
-                let (has_more, now) = (self.acquire(room).await, Instant::now());
+                let (has_more, now) = (self.acquire(room, acquired_at).await, Instant::now());
                 if waiting.is_none() && !matches!(has_more, Ok(true)) {
                     waiting = Some(self.wait(has_more.err()));
                 }
@@ -205,7 +229,7 @@ impl<C: Consumers> Worker<C> {
                 Some(order) = self.inbox.recv() => self.ledger.take_order(order),
                 _ = self.members.changed() => {}
                 Ok(()) = metadata.changed(), if !self.ledger.leases.is_empty() => metadata.mark_changed(),
-                () = sleep(HOLD_MAX) => {}
+                () = sleep_until(if self.is_ahead { held_until } else { Instant::now() + HOLD_MAX }) => {}
             }
         }
         waiting.iter().for_each(JoinHandle::abort);
@@ -225,7 +249,13 @@ impl<C: Consumers> Worker<C> {
         count > 0
     }
 
+    /// The acknowledgements of the records that were acquired together share a commit, unless somebody waits for one.
+    fn must_settle(&self) -> bool {
+        self.ledger.finished.iter().any(|(.., confirmation)| !self.is_ahead || confirmation.is_some())
+    }
+
     fn return_held(&mut self) {
+        self.pace.forget();
         self.ledger.returned.extend(self.held.drain(..).map(|(receipt, _)| (Ending::Returned, receipt, None)));
     }
 
@@ -245,8 +275,11 @@ impl<C: Consumers> Worker<C> {
     }
 
     /// Returns whether there may be further records now.
-    async fn acquire(&mut self, room: usize) -> Result<bool, ClientError> {
-        let (records_max, topic) = ((room + 2 * take(&mut self.ledger.skipped)).min(RECORDS_MAX), self.queue.topic());
+    async fn acquire(&mut self, room: usize, acquired_at: Instant) -> Result<bool, ClientError> {
+        let may_be_ahead = self.peek.is_none() && self.ledger.searches.is_empty() && !memory::is_scarce();
+        let ahead = if may_be_ahead { self.pace.ahead(acquired_at.elapsed()) } else { 0 };
+        let records_max = (room + ahead + 2 * take(&mut self.ledger.skipped)).min(RECORDS_MAX);
+        let topic = self.queue.topic();
         let options = ReceiveOptions { records_max, lock: Some(LOCK), from: self.from, ..Default::default() };
         let (consumers, searches) = (&self.consumers, take(&mut self.ledger.searches));
         let is_wanted =
@@ -256,6 +289,8 @@ impl<C: Consumers> Worker<C> {
             None => self.queue.receive(&options).await?,
         };
         let count = records.len();
+        self.pace.note(count, count == records_max);
+        self.is_ahead = ahead > 0;
         let regaining =
             self.queue.remove_repeated(&mut records, self.ledger.leases.values().map(|(lock, _)| *lock), LOCK);
         OptionFuture::from(regaining).await;
@@ -303,6 +338,10 @@ impl<C: Consumers> Worker<C> {
             let turns = (1..=members.len()).map(|step| (self.ledger.turn + step) % members.len());
             let find = |leases_max| turns.clone().find(|turn| self.room(&members[*turn], leases_max) > 0);
             let Some(turn) = find(FAIR_SHARE).or_else(|| find(usize::MAX)) else { return };
+            // The room may follow the return of a record.
+            if self.is_ahead && !self.inbox.is_empty() {
+                return;
+            }
             let Some((receipt, message)) = self.held.pop_front() else { return };
             let (member, ledger) = (&members[turn], &mut self.ledger);
             (ledger.turn, ledger.last_number) = (turn, ledger.last_number + 1);
