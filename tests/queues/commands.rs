@@ -45,7 +45,9 @@ fn a_worker_outlasts_its_broker() {
     let worker = Process::start(command(broker.kafka(), "queue work q t -- true"));
     until("the first job is done", || cli(&broker, "queue describe q --json").out.contains(r#""accepted":1"#));
     broker.kill();
-    until("the worker notices", || worker.printed().contains("keeps trying"));
+    // Its client first tries for a minute by itself.
+    let has_noticed = || worker.printed().contains("keeps trying").then_some(());
+    harness::eventually("the worker notices", std::time::Duration::from_secs(120), has_noticed);
     let broker = broker.restart_in_place();
     produce(&broker, 1..3);
     until("the others are done", || counts(&broker, ["accepted"]) == [3]);
