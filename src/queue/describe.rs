@@ -92,7 +92,7 @@ impl Describe {
             let row = |one: Value| {
                 let cells =
                     ["client_id", "principal", "host", "topic", "selector"].map(|name| output::cell(&one[name]));
-                (one, cells)
+                (one, cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }))
             };
             output::list(false, ["RECEIVER", "USER", "HOST", "TOPIC", "SELECTOR"], receivers.into_iter().map(row))?;
         }

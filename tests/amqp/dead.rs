@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use harness::until;
 
 use super::setup::*;
-use crate::mqtt::setup::power_cut;
+use crate::{fleet::setup::await_problem, mqtt::setup::power_cut};
 
 const REJECTED: Field<'_> = Field::Composite(code::REJECTED, &[]);
 
@@ -55,5 +55,20 @@ async fn a_transaction_moves_dead_messages_once_and_dlq_is_also_a_queue() -> Res
     assert_eq!(moved, ["a", "b", "sent"]);
     assert_eq!(counts(&broker, "a", ["dead", "accepted"]), [1, 1]);
     assert!(listen(&broker, "DLQ", 0).await.drain(0, 9).await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_subscription_that_changes_reports_its_dead_messages_as_a_loss() -> Result {
+    let broker = start();
+    let mut subscriber = connect(&broker).await;
+    subscriber.attach(true, Field::Raw(&source("news", "", &["topic", "durable"]))).await?;
+    connect(&broker).await.send_all("/topic/news", [text("poison")]).await?;
+    let poison = subscriber.drain(0, 1).await?;
+    subscriber.settle(&poison[0], REJECTED);
+    subscriber.close().await;
+    await_problem(&broker, "has 1 dead record");
+    connect(&broker).await.attach(true, Field::Raw(&source("news", "a = 1", &["topic", "durable"]))).await?;
+    await_problem(&broker, "while they had dead messages");
     Ok(())
 }

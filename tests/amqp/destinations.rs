@@ -1,5 +1,11 @@
 //! An address is stored from its first use, with its name, its kind, its queue and its lifetime.
 
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    net::TcpStream,
+    time::{Duration, Instant},
+};
+
 use harness::{Broker, until};
 use kafka_protocol::messages::{DeleteGroupsRequest, GroupId};
 
@@ -177,6 +183,38 @@ async fn a_wildcard_gets_the_topics_that_appear_later() -> Result {
 }
 
 #[tokio::test]
+async fn a_subscription_holds_a_topic_that_appears_while_its_receiver_is_away() -> Result {
+    let broker = start_with("--set log.retention.check.interval.ms=50");
+    cli(&broker, "topic create witness --config retention.ms=1").success();
+    let (durable, mut away) = (source("news.*", "", &["topic", "durable"]), connect(&broker).await);
+    away.attach(true, Field::Raw(&durable)).await?;
+    away.close().await;
+    cli(&broker, "produce news.a kept").success();
+    until("the subscription has the topic", || cli(&broker, "queue list").success().contains("news."));
+    cli(&broker, "topic set news.a retention.ms=1").success();
+    await_retention(&broker);
+    let mut back = connect(&broker).await;
+    back.attach(true, Field::Raw(&durable)).await?;
+    assert_eq!(bodies(&back.drain(0, 9).await?), ["kept"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_polling_worker_keeps_an_empty_address() -> Result {
+    let broker = start_with("--set tidemark.amqp.unused.ms=0");
+    for address in ["polled", "witness"] {
+        received(&broker, address).await?;
+    }
+    let queue = tidemark_client::queue::Queue::new(broker.client().await, "polled", "polled");
+    let began = Instant::now();
+    while topics(&broker).len() == 2 && began.elapsed() < Duration::from_secs(60) {
+        queue.wait(None, Duration::from_millis(300)).await.unwrap();
+    }
+    assert_eq!(topics(&broker), ["polled"]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn one_rule_shares_topics_with_mqtt_in_both_directions() -> Result {
     let options = with_ports(broker()).set("tidemark.amqp.map", "plant.* mqtt:plant/*");
     let broker =
@@ -192,6 +230,13 @@ async fn one_rule_shares_topics_with_mqtt_in_both_directions() -> Result {
     assert_eq!((&*message.topic, &*message.payload), ("plant/8/set", "on"));
     assert_eq!(bodies(&one.drain(0, 9).await?), ["21"]);
     assert_eq!(all.drain(0, 9).await?.len(), 2);
+
+    let mut stomp = TcpStream::connect(broker.port("stomp")).unwrap();
+    stomp.write_all(b"CONNECT\n\n\0SUBSCRIBE\ndestination:/topic/plant.*.t\nreceipt:1\n\n\0").unwrap();
+    let mut frames = BufReader::new(stomp).split(0).map(|frame| String::from_utf8(frame.unwrap()).unwrap());
+    assert!(frames.nth(1).unwrap().contains("RECEIPT"));
+    device.publish("plant/9/t", "23");
+    assert!(frames.next().unwrap().contains("\ndestination:/topic/plant.9.t\n"));
     Ok(())
 }
 
@@ -221,10 +266,9 @@ async fn new_partitions_take_messages_and_are_held() -> Result {
 
 #[tokio::test]
 async fn a_bare_name_of_stomp_is_a_queue_and_a_message_can_be_moved_to_any_address() -> Result {
-    use std::io::{Read, Write};
     let broker = start();
     cli(&broker, "topic create earlier").success();
-    let mut stream = std::net::TcpStream::connect(broker.port("stomp")).unwrap();
+    let mut stream = TcpStream::connect(broker.port("stomp")).unwrap();
     stream.write_all(b"CONNECT\n\n\0SEND\ndestination:earlier\n\none\0DISCONNECT\nreceipt:1\n\n\0").unwrap();
     stream.read_to_end(&mut Vec::new()).unwrap();
     assert_eq!(counts(&broker, "earlier", ["waiting"]), [1]);

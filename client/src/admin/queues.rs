@@ -31,9 +31,10 @@ impl Admin {
         let (mut all, mut silent) = (SurveyQueuesResponse::default(), Vec::new());
         for (id, answer) in ids.into_iter().zip(answers) {
             match answer {
-                Ok(Ok(SurveyQueuesResponse { receivers, dead })) => {
+                Ok(Ok(SurveyQueuesResponse { receivers, dead, polled })) => {
                     all.receivers.extend(receivers);
                     all.dead.extend(dead);
+                    all.polled.extend(polled);
                 }
                 Ok(Err(ClientError::UnsupportedVersion { .. })) => {}
                 _ => silent.push(id),

@@ -145,6 +145,7 @@ fields! {
     SurveyQueuesResponse {
         receivers: Vec<QueueReceiver>,
         dead: Vec<DeadQueue>,
+        polled: Vec<PolledTopic>,
     }
 
     /// A receiver of AMQP or STOMP, which is no member of its group.
@@ -155,6 +156,12 @@ fields! {
         principal: String,
         host: String,
         selector: String,
+    }
+
+    /// A topic in whose empty partition a worker has asked for records.
+    PolledTopic {
+        topic: String,
+        ago_ms: i64,
     }
 
     /// A queue with dead records of one kind.

@@ -15,24 +15,21 @@ pub(super) struct ByRules {
     /// The rules of the start, which a value in the metadata replaces.
     own: Arc<Rules>,
     /// The last such value, with its rules.
-    stored: Mutex<(String, Arc<Rules>)>,
+    stored: Mutex<Option<(String, Arc<Rules>)>>,
 }
 
 impl ByRules {
     pub fn new(metadata: LocalLink, broker_id: i32, own: Rules) -> Self {
-        let own = Arc::new(own);
-        // No setting has this text.
-        Self { metadata, broker_id, stored: Mutex::new(("\0".to_owned(), own.clone())), own }
+        Self { metadata, broker_id, own: Arc::new(own), stored: Mutex::default() }
     }
 
     fn rules(&self) -> Arc<Rules> {
         let image = self.metadata.image();
         let Some(text) = image.broker_config(self.broker_id, MAP) else { return self.own.clone() };
         let mut stored = self.stored.lock();
-        if stored.0 != text {
-            *stored = (text.to_owned(), parse_rules(text).map_or_else(|_| self.own.clone(), Arc::new));
-        }
-        stored.1.clone()
+        stored.take_if(|(known, _)| known != text);
+        let parse = || (text.to_owned(), parse_rules(text).map_or_else(|_| self.own.clone(), Arc::new));
+        stored.get_or_insert_with(parse).1.clone()
     }
 }
 

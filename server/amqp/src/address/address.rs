@@ -133,6 +133,15 @@ impl Stored {
 }
 
 impl Address {
+    /// Returns what tells an operator which address this is.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Stored(stored) => &stored.name,
+            Self::Routed(address) => address,
+            Self::Hono(kind, ..) => kind,
+        }
+    }
+
     pub(super) fn own(text: &str) -> Option<Self> {
         if routed_name(text).is_some() || text.starts_with(REPLY) {
             return Some(Self::Routed(text.into()));

@@ -60,6 +60,14 @@ impl AddressRules {
         text.split(',').map(str::trim).filter(|rule| !rule.is_empty()).map(rule).collect::<Result<_, _>>().map(Self)
     }
 
+    /// Returns the address that a rule leads to a topic of MQTT.
+    pub(crate) fn address_of_mqtt(&self, name: &str) -> Option<String> {
+        self.0.iter().find_map(|(from, to)| {
+            let rest = name.strip_prefix(to.strip_prefix(MQTT)?.strip_suffix('*')?)?;
+            Some(from.replace('*', &rest.replace('/', ".")))
+        })
+    }
+
     pub(super) fn apply(&self, name: &str) -> Option<Mapped> {
         self.0.iter().find_map(|(from, to)| {
             let rest = match from.strip_suffix('*') {

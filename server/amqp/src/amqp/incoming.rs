@@ -62,6 +62,8 @@ pub(super) struct Answer {
     /// Its part of the uncommitted bytes, which is 0 if it is not stored.
     weight: usize,
     is_message: bool,
+    /// The address of its link, if that has one.
+    address: Option<Arc<Address>>,
 }
 
 impl Incoming {
@@ -180,6 +182,7 @@ impl Amqp {
             is_durable,
             weight: OVERHEAD + bytes.len(),
             is_message: matches!(target, Target::Address(_)),
+            address: if let Target::Address(address) = &target { address.clone() } else { None },
         };
         let sent = match (target, transaction, refusal) {
             (Target::Address(target), Some(transaction), refusal) => {
@@ -268,7 +271,7 @@ impl Amqp {
                 && (answer.is_settled || !answer.is_durable)
                 && self.wire.client.device.is_none()
             {
-                self.wire.client.report_dropped(fault);
+                self.wire.client.report_dropped(answer.address.as_deref().map(Address::name), fault);
             }
         }
         match (place.filter(|place| matches!(self.links[place].role, Role::Incoming(_))), outcome) {

@@ -10,10 +10,7 @@ use futures_util::future::join_all;
 use tidemark_client::{
     admin::OffsetSpec,
     queue::Queue,
-    wire::{
-        own_topics::is_state,
-        queue_admin::{ADDRESS, ADDRESS_NAME, DeadKind},
-    },
+    wire::queue_admin::{ADDRESS, DeadKind},
 };
 use tidemark_server_gateway::{Lease, Permission};
 use tidemark_system::Mutex;
@@ -29,7 +26,7 @@ use super::{
     stored_queues::QueueUse,
 };
 use crate::{
-    address::{Naming, Stored, matches},
+    address::Stored,
     fault::{LIMIT, Result, UNAVAILABLE},
     outlet::Outlet,
 };
@@ -101,16 +98,9 @@ impl Gathering {
     }
 
     fn matching(&self, address: &Stored) -> BTreeSet<String> {
-        let (services, broker) = (&self.client.services, &self.client.services.cluster.broker);
-        let is_match = |topic: &String| match &address.naming {
-            _ if is_state(topic) => false,
-            Naming::Mqtt { name, .. } => {
-                services.options.mqtt.as_ref().is_some_and(|places| places.may_have(topic, name))
-            }
-            _ if services.options.routes_as_artemis && services.is_stored_as_topic(topic) == Some(false) => false,
-            _ => matches(&address.name, broker.topic_setting(topic, ADDRESS_NAME).as_ref().unwrap_or(topic)),
-        };
-        broker.topics_under("").into_iter().map(|(topic, _)| topic).filter(is_match).collect()
+        let services = &self.client.services;
+        let topics = services.cluster.broker.topics_under("").into_iter().map(|(topic, _)| topic);
+        topics.filter(|topic| services.is_match(address, topic)).collect()
     }
 
     /// Returns the queues with dead messages, and whether all brokers have answered.

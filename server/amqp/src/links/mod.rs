@@ -25,6 +25,7 @@ mod subscriptions;
 mod transaction;
 mod unsettled;
 mod unused;
+mod wildcards;
 
 pub(crate) use client::{Client, Login};
 pub(crate) use device::Device;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_client::{KafkaError, admin::OffsetSpec, queue::Queue, wire::queue_admin::DeadKind};
+use tidemark_client::{admin::OffsetSpec, queue::Queue, wire::queue_admin::DeadKind};
 use tidemark_query::position::Position;
 use tidemark_server_gateway::Permission;
 use tokio::time::timeout;
@@ -15,7 +15,7 @@ use super::{
     gathering::{Gathered, Gathering},
     queues::{QueueWorker, Taking},
     source::Source,
-    stored_queues::QueueUse,
+    stored_queues::{QueueUse, is_no_such_group},
 };
 use crate::{
     address::{Address, Naming, Stored, routed_name},
@@ -169,7 +169,7 @@ impl Receiver {
         if services.cluster.broker.topic(topic).is_some()
             && let Err(error) = queue.open(from).await
         {
-            if error.kafka_error().is_some_and(|error| error.code == KafkaError::GROUP_ID_NOT_FOUND) {
+            if is_no_such_group(&error) {
                 return Err(NOT_ALLOWED
                     .because(format!("{group} is a consumer group; name another queue, as in {topic}::workers")));
             }

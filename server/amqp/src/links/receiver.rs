@@ -62,7 +62,10 @@ impl Receiver {
     /// Returns the address of a message, if a wildcard has matched it.
     pub fn matched_address(&self, message: &Message<'_>) -> Option<String> {
         let Source::Many(gathering) = &self.source else { return None };
-        let (topic, ..) = message.place().filter(|_| gathering.has_wildcards() && self.outlet.filter.mqtt.is_none())?;
+        let (topic, ..) = message.place().filter(|_| gathering.has_wildcards())?;
+        if self.outlet.filter.mqtt.is_some() {
+            return self.client.services.config.rules.address_of_mqtt(message.mqtt_name()?);
+        }
         Some(self.client.services.cluster.broker.topic_setting(topic, ADDRESS_NAME).unwrap_or_else(|| topic.to_owned()))
     }
 

@@ -162,11 +162,12 @@ impl Client {
     }
 
     /// Reports a message that is gone, although its sender may believe that it has arrived.
-    pub fn report_dropped(&self, cause: &Fault) {
+    pub fn report_dropped(&self, target: Option<&str>, cause: &Fault) {
         let Actor { principal, address } = &self.access.actor;
+        let target = target.map(|name| format!(", for {name:?}")).unwrap_or_default();
         let message = format!(
             "the broker has refused messages of AMQP or STOMP whose senders did not wait for the result; the last came from \
-             {principal} at {address}: {cause}"
+             {principal} at {address}{target}: {cause}"
         );
         self.services.cluster.broker.report_more_lost(Loss::counted("amqp/refused".to_owned(), 1, message));
     }

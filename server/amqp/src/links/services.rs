@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use tidemark_client::{
     Client,
     wire::own_topics::{CORE_DEVICES, DEVICES},
@@ -174,7 +174,8 @@ impl Services {
             .woken_by(self.cluster.broker.changes())
             .pausing(RECHECK_PAUSE)
             .run(|| async { _ = self.tell_all(RECHECK) });
-        let sweeps = join(self.delete_abandoned_subscriptions(), self.delete_unused_addresses());
+        let sweeps =
+            join3(self.delete_abandoned_subscriptions(), self.delete_unused_addresses(), self.extend_subscriptions());
         tokio::join!(biased; recheck, self.producers.abort_former(&self.cluster), sweeps);
     }
 }

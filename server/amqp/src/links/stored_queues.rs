@@ -11,7 +11,7 @@ use futures_util::{
     future::{BoxFuture, Shared},
 };
 use tidemark_client::{
-    KafkaError,
+    ClientError, KafkaError,
     admin::{ConfigChange, ConfigSource, OffsetSpec},
     queue::Queue,
     wire::queue_admin::{ADDRESS, DELETED_AT, HOLD, IMMEDIATE_RETRIES, PREFETCH_MAX, PROVISIONAL, TOPICS, items},
@@ -69,6 +69,11 @@ impl QueueUse {
             is_sender,
         }
     }
+}
+
+/// A queue also gets this error if a consumer group has its name.
+pub(super) fn is_no_such_group(error: &ClientError) -> bool {
+    error.kafka_error().is_some_and(|error| error.code == KafkaError::GROUP_ID_NOT_FOUND)
 }
 
 impl Services {
@@ -135,11 +140,7 @@ impl Services {
         let (admin, group) = (self.cluster.client.admin(), &used.group);
         let protocol = match admin.describe_groups(&[group]).await.pop().map(|(_, described)| described) {
             Some(Ok(described)) => Some(described.protocol_type),
-            Some(Err(error))
-                if error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND) =>
-            {
-                return Err(error.into());
-            }
+            Some(Err(error)) if !is_no_such_group(&error) => return Err(error.into()),
             _ => None,
         };
         let is_queue = protocol.as_deref().is_none_or(|protocol| protocol == "share");
@@ -199,11 +200,7 @@ impl Services {
             self.await_metadata(ARRIVAL_MAX, || broker.group_setting(group, ADDRESS).is_none()).await;
         }
         match admin.delete_groups(&[group]).await.pop() {
-            Some((_, Err(error)))
-                if error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND) =>
-            {
-                Err(error.into())
-            }
+            Some((_, Err(error))) if !is_no_such_group(&error) => Err(error.into()),
             _ => Ok(()),
         }
     }

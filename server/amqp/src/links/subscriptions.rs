@@ -3,14 +3,14 @@
 //! The row is written before the group is created, and deleted after it. The group's name follows from the row, so two
 //! brokers that create the same subscription agree.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
-use tidemark_client::wire::own_topics::SUBSCRIPTIONS;
+use tidemark_client::wire::{health::Loss, own_topics::SUBSCRIPTIONS};
 use tidemark_jobs::Next;
-use tidemark_server_gateway::{Permission, StateTable, digest, rows_under};
+use tidemark_server_gateway::{Actor, Permission, StateTable, digest, rows_under};
 use tokio::{sync::Mutex, time::Instant};
 
 use super::{Client, Services, Wish};
@@ -43,6 +43,16 @@ pub(crate) struct Row {
     pub no_local: bool,
     pub is_shared: bool,
     pub(super) group: String,
+    /// For an address with wildcards: from where its creator has connected. ACLs can depend on that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host: Option<IpAddr>,
+}
+
+/// A subscription whose address has wildcards.
+pub(super) struct WithWildcards {
+    pub key: String,
+    pub row: Row,
+    pub creator: Actor,
 }
 
 pub(super) struct Subscriptions {
@@ -96,11 +106,10 @@ impl SubscriptionName {
         let mark = digest(&[key.as_bytes(), selector.as_bytes(), &flags, scope.as_bytes()]) as u64;
         let group = format!("{prefix}.{:.64}.{mark:016x}", self.name.replace(|c| !is_in_name(c), "_"));
         client.authorize(Permission::ReadGroup(&group))?;
-        let (row, stored) = (
-            Row { topic: topic.to_owned(), selector, no_local, is_shared: self.is_shared, group },
-            services.stored_subscription(&key).await?,
-        );
-        let replaced = stored.filter(|stored| *stored != row);
+        let host = address.has_wildcards().then_some(client.access.actor.address);
+        let row = Row { topic: topic.to_owned(), selector, no_local, is_shared: self.is_shared, group, host };
+        let stored = services.stored_subscription(&key).await?;
+        let replaced = stored.filter(|stored| Row { host, ..stored.clone() } != row);
         let held = if self.is_shared && replaced.is_none() {
             services.router.hold(&key)
         } else {
@@ -145,6 +154,20 @@ impl Services {
         })
     }
 
+    /// Returns the durable ones.
+    pub(super) async fn subscriptions_with_wildcards(&self) -> Result<Vec<WithWildcards>> {
+        let table = &self.subscriptions().table;
+        table.refresh().await?;
+        let read = |(parts, row): (&str, &Bytes)| {
+            let row: Row = serde_json::from_slice(row).ok()?;
+            let address = row.host?;
+            let (principal, ..): (String, Option<String>, String) = serde_json::from_str(parts).ok()?;
+            let creator = Actor { principal: principal.into(), address };
+            Some(WithWildcards { key: [PREFIXES.0, parts].concat(), row, creator })
+        };
+        Ok(rows_under(&table.rows(), PREFIXES.0).filter_map(read).collect())
+    }
+
     async fn stored_subscription(&self, key: &str) -> Result<Option<Row>> {
         let table = &self.subscriptions().table;
         table.refresh().await?;
@@ -166,7 +189,16 @@ impl Services {
     }
 
     async fn delete_subscription(&self, key: &str, group: &str) -> Result {
+        let survey = self.cluster.client.admin().survey_queues(Some(group)).await;
         self.delete_queue(group).await?;
+        // The subscriber gives up what waits for it, but the dead messages were waiting for an operator.
+        if survey.is_ok_and(|(survey, _)| survey.dead.iter().any(|one| !one.is_expired)) {
+            let message = format!(
+                "subscriptions of AMQP or STOMP have ended or changed while they had dead messages, which can no longer be \
+                 redriven; the last had the queue {group:?}"
+            );
+            self.cluster.broker.report_more_lost(Loss::counted("amqp/dead".to_owned(), 1, message));
+        }
         Ok(self.subscriptions().table.put(key.to_owned(), None).await?.await.map(drop)?)
     }
 

@@ -105,7 +105,7 @@ impl Transaction {
             (client.services.accepted)(count as i64);
             for (address, message) in take(&mut self.replies) {
                 let (outcome, own) = (client.services.router.send_committed(&address, &message), client.clone());
-                client.services.cluster.spawn(outcome.map(move |outcome| own.note_reply(&outcome)).boxed());
+                client.services.cluster.spawn(outcome.map(move |outcome| own.note_reply(&address, &outcome)).boxed());
             }
             Ok(())
         })
@@ -155,10 +155,12 @@ impl Transaction {
 
 impl Client {
     /// Takes the outcome of a committed message to a dynamic node. One that has ended has no use for its replies.
-    fn note_reply(&self, outcome: &Outcome) {
+    fn note_reply(&self, address: &str, outcome: &Outcome) {
         self.note_outcome(outcome, true);
         match outcome.clone().into_result() {
-            Err(fault) if !fault.is(NOT_FOUND) && *outcome != Outcome::Released => self.report_dropped(&fault),
+            Err(fault) if !fault.is(NOT_FOUND) && *outcome != Outcome::Released => {
+                self.report_dropped(Some(address), &fault)
+            }
             _ => {}
         }
     }

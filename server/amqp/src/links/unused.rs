@@ -11,7 +11,7 @@ use std::{
 use futures_util::FutureExt;
 use tidemark_client::{
     admin::OffsetSpec,
-    wire::queue_admin::{ADDRESS, ADDRESS_CLOSING, ADDRESS_KIND, ADDRESS_NAME, ADDRESS_UNUSED_MS, TOPICS},
+    wire::queue_admin::{ADDRESS, ADDRESS_CLOSING, ADDRESS_KIND, ADDRESS_NAME, ADDRESS_UNUSED_MS, PolledTopic, TOPICS},
 };
 use tidemark_jobs::Next;
 use tidemark_server_gateway::TopicView;
@@ -110,6 +110,12 @@ impl Services {
             // The check reports dead messages, and somebody must be able to deal with them.
             let (survey, _) = self.cluster.client.admin().survey_queues(None).await?;
             needed.extend(survey.dead.into_iter().filter(|one| !one.is_expired).map(|one| one.topic));
+            // Workers of HTTP and of the Rust client are no members.
+            let is_recent = |polled: &PolledTopic| {
+                let ago = Duration::from_millis(polled.ago_ms.unsigned_abs());
+                due.iter().any(|one| one.topic == polled.topic && ago < one.unused_max.max(SWEEP_EVERY))
+            };
+            needed.extend(survey.polled.into_iter().filter(is_recent).map(|one| one.topic));
             due.retain(|one| !needed.contains(&one.topic) || seen.unused.remove(&one.view.id).is_none());
             due.truncate(DELETIONS_MAX);
             self.delete_addresses(&due).await?;

@@ -20,6 +20,7 @@ use crate::value::{Field, Value};
 /// This precedes the name of an application property that would have another meaning as a header.
 const ESCAPE: &str = "amqp-property-";
 const KEY: &str = "x-opt-partition-key";
+const MQTT_NAME: &str = "x-opt-mqtt-topic";
 pub(super) const MQTT_TOPIC: &str = "mqtt-topic";
 
 pub(crate) fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
@@ -44,6 +45,11 @@ pub(crate) struct Envelope<'a> {
 }
 
 impl Message<'_> {
+    /// Returns the name that a delivery has in MQTT, if its address stands for a filter of MQTT.
+    pub fn mqtt_name(&self) -> Option<&str> {
+        self.delivery.get(MQTT_NAME).text().or_else(|| self.delivery.get(KEY).text())
+    }
+
     /// `whole` has the bytes from which the message was parsed.
     pub fn to_record(
         self,
@@ -128,6 +134,7 @@ impl Restored {
             [Field::Symbol("x-opt-timestamp"), Field::Timestamp(record.timestamp_ms)],
         ];
         annotations.extend(record.key.as_ref().map(|key| [Field::Symbol(KEY), Field::of_bytes(key)]));
+        annotations.extend(header(record, MQTT_TOPIC).map(|name| [Field::Symbol(MQTT_NAME), Field::String(name)]));
         annotations.extend((missed > 0).then_some([Field::Symbol("x-opt-missed"), Field::Long(missed)]));
         annotations.extend(
             later

@@ -73,7 +73,7 @@ impl Drop for Poll {
     /// This fetch may have been woken for records that it has not taken. A look at the states wakes the next.
     fn drop(&mut self) {
         for queue in &self.0 {
-            let _ = queue.with(|_, _| ());
+            let _ = queue.with(|guarded, at| guarded.polled_ms = Some(at.now_ms));
         }
     }
 }

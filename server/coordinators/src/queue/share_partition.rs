@@ -61,6 +61,8 @@ pub(super) struct Guarded {
     pub need: Option<QueueNeed>,
     /// The number of checks that were asked for.
     pub checks: u64,
+    /// When the last fetch has ended.
+    pub polled_ms: Option<u64>,
     /// When the last exchange with the coordinator began.
     pub asked_ms: u64,
     /// When the task's timer fires, and whether new records also wake it.

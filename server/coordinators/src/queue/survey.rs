@@ -1,11 +1,11 @@
-//! Tells which queues have dead records on this broker, and which receivers of AMQP and STOMP it has.
+//! Tells which queues have dead records or waiting workers on this broker, and which receivers of AMQP and STOMP it has.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use tidemark_wire::queue_admin::{DeadKind, DeadQueue, QueueReceiver, SurveyQueuesResponse};
+use tidemark_wire::queue_admin::{DeadKind, DeadQueue, PolledTopic, QueueReceiver, SurveyQueuesResponse};
 
 use super::Queues;
 
@@ -35,8 +35,13 @@ impl Queues {
 
     /// `is_shown` gets each group and its topic.
     pub fn survey(&self, is_shown: impl Fn(&str, &str) -> bool) -> SurveyQueuesResponse {
-        let mut dead = BTreeSet::new();
-        for queue in self.all() {
+        let (mut dead, mut polled) = (BTreeSet::new(), Vec::new());
+        for queue in self.all().into_iter().filter(|queue| is_shown(&queue.group_id, &queue.topic)) {
+            if let Ok(Some(ago_ms)) = queue.with(|guarded, at| guarded.polled_ms.map(|ms| at.now_ms - ms))
+                && queue.partition.high_watermark() == 0
+            {
+                polled.push(PolledTopic { topic: queue.topic.clone(), ago_ms: ago_ms as i64 });
+            }
             for kind in [DeadKind::Failed, DeadKind::Expired] {
                 if queue.with(|guarded, _| guarded.states.dead.count(kind) > 0) == Ok(true) {
                     dead.insert((queue.group_id.clone(), queue.topic.clone(), kind == DeadKind::Expired));
@@ -47,7 +52,8 @@ impl Queues {
         let receivers = Vec::from_iter(self.receivers.lock().all.values().cloned());
         SurveyQueuesResponse {
             receivers: receivers.into_iter().filter(|one| is_shown(&one.group_id, &one.topic)).collect(),
-            dead: dead.filter(|one| is_shown(&one.group_id, &one.topic)).collect(),
+            dead: dead.collect(),
+            polled,
         }
     }
 }
