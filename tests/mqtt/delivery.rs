@@ -144,6 +144,15 @@ fn a_shared_subscription_gives_each_message_to_one_member_and_ends_with_the_last
 }
 
 #[test]
+fn a_shared_subscription_keeps_the_backlog_of_a_topic_that_appears_while_its_members_are_away() {
+    const FILTER: &str = "$share/workers/jobs/+";
+    let broker = options().start();
+    resume(&broker, "away").subscribed(FILTER, 1).disconnect();
+    client(&broker).publish("jobs/a", "waiting");
+    client(&broker).subscribed(FILTER, 1).gets("waiting");
+}
+
+#[test]
 fn a_refused_message_is_not_retained() {
     let broker = options().start();
     cli(&broker, "topic create mqtt --config max.message.bytes=1000").success();

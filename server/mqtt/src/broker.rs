@@ -159,7 +159,12 @@ impl Broker {
     pub async fn delete_unused_groups(&self, scope: &str, ended: &[Subscription]) -> Result {
         for one in ended {
             if one.is_shared()
-                && self.sessions.table.refresh().await.map(|()| !self.sessions.has_subscriber(scope, &one.filter))?
+                && self
+                    .sessions
+                    .table
+                    .refresh()
+                    .await
+                    .map(|()| self.sessions.subscribed_since(scope, &one.filter).is_none())?
                 && let Some((_, Err(error))) =
                     self.services.cluster.client.admin().delete_groups(&[&[scope, &one.filter].concat()]).await.pop()
                 && error.kafka_error().is_none_or(|error| error.code != KafkaError::GROUP_ID_NOT_FOUND)

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 
+use tidemark_client::admin::OffsetSpec;
 use tidemark_system::memory;
 
 use super::Connection;
@@ -54,8 +55,7 @@ impl Connection<'_> {
             };
             let mut admitted = self.admit(&wanted, &added);
             if admitted.is_ok() && wanted.is_shared() {
-                broker.settle_live().await;
-                admitted = broker.shared.open(&self.subscriber, &wanted).await;
+                admitted = Box::pin(self.open_group(&wanted)).await;
             }
             if admitted.is_ok() && name::is_of_system(&wanted.filter) {
                 of_system.push(options.wants_retained(true).then(|| wanted.filter.clone()));
@@ -91,6 +91,17 @@ impl Connection<'_> {
         of_system.iter().for_each(|filter| broker.sys.subscribe(&self.subscriber, filter.as_deref()));
         self.outbound.may_have_more = true;
         Ok(results)
+    }
+
+    /// A topic may have appeared while all members were away. Its messages are theirs, so the group must not begin at its end.
+    fn open_group(&self, wanted: &Subscription) -> impl Future<Output = Result> + Send {
+        let (broker, subscriber) = (self.broker, &self.subscriber);
+        async move {
+            broker.settle_live().await;
+            broker.sessions.table.refresh().await?;
+            let since_ms = broker.sessions.subscribed_since(subscriber.identity.scope(), &wanted.filter);
+            broker.shared.open(subscriber, wanted, since_ms.map_or(OffsetSpec::Latest, OffsetSpec::Timestamp)).await
+        }
     }
 
     fn admit(&self, wanted: &Subscription, added: &[Subscription]) -> Result {

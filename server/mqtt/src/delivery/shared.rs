@@ -100,8 +100,8 @@ impl SharedSubscriptions {
         Self { services, groups: Mutex::default() }
     }
 
-    /// Creates the group at the ends of its topics, unless it exists.
-    pub async fn open(&self, subscriber: &Subscriber, wanted: &Subscription) -> Result {
+    /// Gives the group a start in the topics in which it has none.
+    pub async fn open(&self, subscriber: &Subscriber, wanted: &Subscription, from: OffsetSpec) -> Result {
         let group = &[subscriber.identity.scope(), &wanted.filter].concat();
         for topic in topics(&subscriber.identity, wanted) {
             if subscriber.identity.may_read(
@@ -109,7 +109,7 @@ impl SharedSubscriptions {
                 &topic,
                 None,
             ) {
-                self.services.cluster.open_queue(group, &topic).await?;
+                Queue::new(self.services.cluster.client.clone(), group, &topic).open(Some(from)).await?;
             }
         }
         Ok(())

@@ -355,14 +355,13 @@ impl SessionStore {
         )
     }
 
-    /// Whether any stored session has this shared subscription.
-    pub fn has_subscriber(&self, scope: &str, filter: &str) -> bool {
+    /// Returns since when one of the stored sessions has this shared subscription, if any has it.
+    pub fn subscribed_since(&self, scope: &str, filter: &str) -> Option<i64> {
         let (rows, prefix) = (self.table.rows(), [STATE, scope].concat());
         let states = rows_under(&rows, &prefix)
             .filter(|(key, _)| !(scope.is_empty() && key.starts_with(DEVICE)))
             .map(|(_, row)| row);
-        let mut sharing =
-            states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
-        sharing.any(|session| session.subscriptions.iter().any(|one| one.filter == filter))
+        let sharing = states.filter(|row| lifetime(row).is_some_and(|own| own.has_shared)).filter_map(Session::decode);
+        sharing.flat_map(|session| session.subscriptions).find(|one| one.filter == filter).map(|one| one.since_ms)
     }
 }
