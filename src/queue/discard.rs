@@ -21,10 +21,10 @@ Examples:
   tidemark queue move workers --offset 7 --to jobs.by-hand
 
 The command appends a copy with the current time to the other topic, where all its readers get it, and then deletes the record from the queue. If it is \
-interrupted, run it again.
+interrupted, run it again; the topic gets no second copy. It fails if a worker gets the record between the two steps.
 
 With --json, one line:
-  {\"group\":\"workers\",\"offset\":7,\"moved_to\":\"jobs.by-hand\"}";
+  {\"group\":\"workers\",\"offset\":7,\"moved_to\":\"jobs.by-hand\",\"appended\":true}";
 
 #[derive(Debug, Args)]
 struct One {
@@ -71,8 +71,14 @@ impl Discard {
 impl Move {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let One { place, offset, json, bootstrap } = self.one;
-        place.open(&bootstrap.client().await?).await?.move_one(offset, &self.to).await?;
-        let object = json!({"group": place.group, "offset": offset, "moved_to": self.to});
+        let is_appended = place.open(&bootstrap.client().await?).await?.move_one(offset, &self.to).await?;
+        if !is_appended {
+            output::note(&format!(
+                "{} has got this record in an earlier move, so no second copy was appended",
+                self.to
+            ));
+        }
+        let object = json!({"group": place.group, "offset": offset, "moved_to": self.to, "appended": is_appended});
         Ok(output::result(json, &object, &format!("queue {}: offset {offset} moved to {}", place.group, self.to))?)
     }
 }

@@ -72,3 +72,16 @@ async fn a_subscription_that_changes_reports_its_dead_messages_as_a_loss() -> Re
     await_problem(&broker, "while they had dead messages");
     Ok(())
 }
+
+#[tokio::test]
+async fn an_expired_message_that_is_moved_does_not_expire_again() -> Result {
+    let broker = start();
+    connect(&broker).await.send_all("a", [with_ttl(1, &text("late"))]).await?;
+    std::thread::sleep(Duration::from_millis(5));
+    assert!(listen(&broker, "a", 0).await.drain(0, 9).await?.is_empty());
+    let mut receiver = listen(&broker, "b", 0).await;
+    until("the message is dead", || counts(&broker, "a", ["dead"]) == [1]);
+    cli(&broker, "queue move a --offset 0 --to b").success();
+    assert_eq!(bodies(&receiver.drain(0, 9).await?), ["late"]);
+    Ok(())
+}

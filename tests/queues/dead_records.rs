@@ -95,6 +95,9 @@ fn an_operator_removes_moves_and_purges_what_no_worker_has() {
     produce(&broker, 8..9);
     assert_eq!(offsets(&receive(&broker, 9)), [8]);
     assert_eq!(counts(&broker, ["dead", "skipped", "removed"]), [0, 5, 0]);
+
+    cli(&broker, "group reset q --to earliest --yes").success();
+    assert!(cli(&broker, "queue move q --offset 5 --to aside").err.contains("no second copy"));
 }
 
 #[test]

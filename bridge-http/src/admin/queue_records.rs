@@ -71,6 +71,6 @@ pub(super) async fn remove_one(call: &Call) -> Result<Value, Problem> {
 
 pub(super) async fn move_one(call: &Call) -> Result<Value, Problem> {
     let target = call.required("to")?;
-    open(call).await?.move_one(offset(call)?, target).await?;
-    Ok(json!({"group": call.name, "moved_to": target}))
+    let is_appended = open(call).await?.move_one(offset(call)?, target).await?;
+    Ok(json!({"group": call.name, "moved_to": target, "appended": is_appended}))
 }

@@ -35,6 +35,8 @@ pub const PREFETCH_MAX: &str = "tidemark.share.prefetch.max";
 pub const PRIORITY_HEADER: &str = "tidemark-priority";
 /// The header with the one queue whose receivers of AMQP and STOMP get a record.
 pub const QUEUE_HEADER: &str = "amqp-queue";
+/// The header of a copy whose original has expired. The copy does not expire again.
+pub const EXPIRED_HEADER: &str = "amqp-has-expired";
 /// The priority of a record without that header.
 pub const USUAL_PRIORITY: u8 = 4;
 
@@ -60,6 +62,7 @@ pub const DELETE_WAITING: i8 = 4;
 
 /// The names of the states in a [`QueueRange`]. The first three are the causes of a death.
 pub const STATES: [&str; 6] = ["rejected", "exhausted", "expired", "waiting", "delayed", "in progress"];
+pub const EXPIRED: i8 = 2;
 pub const WAITING: i8 = 3;
 pub const DELAYED: i8 = 4;
 pub const IN_PROGRESS: i8 = 5;

@@ -38,7 +38,10 @@ const move = (view, entry) =>
     verb: 'Move the record',
     text: 'The topic gets a copy, and this queue no longer delivers the record.',
     content: field('Topic', 'to', { required: true }),
-    run: ({ to }) => change(view, 'move', entry, { to: to.trim() }).then(() => 'The record is moved.'),
+    async run({ to }) {
+      const { appended } = await change(view, 'move', entry, { to: to.trim() });
+      return appended ? 'The record is moved.' : 'The record is removed. The topic has got it in an earlier move.';
+    },
   });
 
 /** @param {View} view @param {Entry} entry */

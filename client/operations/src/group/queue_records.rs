@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tidemark_client::{
-    Client, ClientError, IdempotentWriter, Isolation, ProducerRecord, ReadError, Record, StampedRecord,
+    Client, ClientError, Header, IdempotentWriter, Isolation, ProducerRecord, ReadError, Record, StampedRecord,
     admin::ConfigEntry,
     partition_by_key,
     queue::{Queue, QueueStatus, RedriveReport},
     wire::{
         queue::DEAD_LETTER_TOPIC,
         queue_admin::{
-            DELETE_DEAD, DELETE_WAITING, IN_PROGRESS, ManageQueueResponse, QUEUE_HEADER, QueueRange, REDRIVE,
-            SHOW_DEAD, SHOW_WAITING, STATES, WAITING,
+            DELETE_DEAD, DELETE_WAITING, EXPIRED, EXPIRED_HEADER, IN_PROGRESS, ManageQueueResponse, QUEUE_HEADER,
+            QueueRange, REDRIVE, SHOW_DEAD, SHOW_WAITING, STATES, WAITING,
         },
     },
 };
-use tidemark_record::dedup::{Gaps, STAMP_HEADER, Stamp};
+use tidemark_record::dedup::{Gaps, STAMP_HEADER, Stamp, Verdict};
 
 use super::queue::topics;
 use crate::error::{Result, only, refused};
@@ -330,12 +330,13 @@ impl QueueRecords {
         Ok((described.name, described.partitions.len() as i32))
     }
 
-    /// Appends one waiting or dead record to a topic, and then deletes it from the queue. A repetition appends nothing twice.
+    /// Appends one waiting or dead record to a topic, and then deletes it from the queue. Returns false if nothing was
+    /// appended, because an earlier move has done that.
     ///
     /// # Errors
     /// As [`Self::delete_one`], or the topic does not take the record.
-    pub async fn move_one(&self, offset: i64, target: &str) -> Result {
-        let found @ (queue, status, range) = &self.find(offset).await?;
+    pub async fn move_one(&self, offset: i64, target: &str) -> Result<bool> {
+        let (queue, status, range) = &self.find(offset).await?;
         let (target, partitions) = self.find_target(target).await?;
         let target = target.as_str();
         let shown = self.read(queue, status.partition, std::slice::from_ref(range), 1).await?.pop();
@@ -349,19 +350,34 @@ impl QueueRecords {
             return Err(refused(cause, "move it out of that queue"));
         }
         headers.retain(|header| header.name != STAMP_HEADER && header.name != QUEUE_HEADER);
+        if range.state == EXPIRED {
+            headers.push(Header { name: EXPIRED_HEADER.into(), value: Some("true".into()) });
+        }
         let partition = key.as_ref().map_or(0, |key| partition_by_key(key, partitions));
         let id = u128::from(status.queue_id as u64 | 1 << 63) << 64 | u128::from(offset as u64);
         let stamp = Stamp { id, fingerprint: 0, sent_ms: self.client.environment().now_ms(), sequence: None };
         let stamped =
             [StampedRecord { record: ProducerRecord { key, value, headers, ..ProducerRecord::new(target) }, stamp }];
-        IdempotentWriter::new(self.client.clone(), WRITE_WITHIN)
-            .append(target, partition, &stamped, Gaps::Allow)
-            .await?;
-        self.change(found, Self::deletion_of(range)).await.map_err(|error| {
-            refused(
-                format!("topic {target} has the record, but it is not deleted from the queue: {error}"),
-                "it may be processed twice",
-            )
-        })
+        let writer = IdempotentWriter::new(self.client.clone(), WRITE_WITHIN);
+        let is_new = match writer.append(target, partition, &stamped, Gaps::Allow).await?.pop() {
+            Some(Verdict::Written(_)) => true,
+            Some(Verdict::Duplicate(_)) => false,
+            _ => return Err(refused(format!("another command is moving offset {offset}"), "try again later")),
+        };
+        let (cause, next) = match queue.manage(status, Self::deletion_of(range), &[offset]).await {
+            Ok(ManageQueueResponse { changed: 1.., .. }) => return Ok(is_new),
+            Ok(ManageQueueResponse { postponed: 1.., .. }) => {
+                ("too many records wait before it".to_owned(), "run this again when the workers have come nearer")
+            }
+            Ok(_) => (
+                "a worker or another command has taken it meanwhile".to_owned(),
+                "if it was a worker, both queues process the record",
+            ),
+            Err(error) => (error.to_string(), "run this again, which appends no second copy"),
+        };
+        Err(refused(
+            format!("topic {target} has the record, but this move has not deleted it from the queue: {cause}"),
+            next,
+        ))
     }
 }

@@ -8,7 +8,7 @@ use tidemark_client::{
     queue::Attempt,
     wire::{
         queue::{DELIVER_AT_HEADER, ID_HEADER, ORDERED_HEADER, delivery_time},
-        queue_admin::{PRIORITY_HEADER, QUEUE_HEADER, USUAL_PRIORITY, priority_of},
+        queue_admin::{EXPIRED_HEADER, PRIORITY_HEADER, QUEUE_HEADER, USUAL_PRIORITY, priority_of},
     },
 };
 use tidemark_record::dedup::STAMP_HEADER;
@@ -144,8 +144,10 @@ impl Restored {
         Self {
             bytes: message.for_delivery(failures.max(0) as u32, annotations.as_flattened()).into(),
             origin,
-            // A dead letter is there to be read.
-            expires_ms: message.expires_ms(record.timestamp_ms).filter(|_| header(record, ID_HEADER).is_none()),
+            // A dead letter is there to be read, and so is an expired message that somebody has moved.
+            expires_ms: message
+                .expires_ms(record.timestamp_ms)
+                .filter(|_| [ID_HEADER, EXPIRED_HEADER].iter().all(|name| header(record, name).is_none())),
             due_ms: header(record, DELIVER_AT_HEADER).and_then(|text| delivery_time(text.as_bytes())),
         }
     }
