@@ -76,7 +76,7 @@ fn a_refusing_hold_makes_producers_wait_for_the_workers() {
     append(&broker, 10);
     std::thread::scope(|scope| {
         let producing = scope.spawn(|| crate::program::tidemark_with(&broker, &["produce", "t"], &"y".repeat(100_000)));
-        until("the check says that senders wait", || check(&broker).contains("its senders must wait"));
+        until("the check says that senders wait", || check(&broker).contains("its senders must wait now"));
         await_retention(&broker);
         assert!(!producing.is_finished() && counts(&broker, ["waiting", "removed"]) == [10, 0]);
         settle(&broker, "acknowledge", &receive(&broker, 5));

@@ -41,9 +41,13 @@ impl SharePartition {
     fn describe_hold(&self) -> Option<String> {
         let (group, topic, name) = (&self.group_id, &self.topic, quoted(&self.group_id));
         let full = self.partition.nearly_full_hold(group)?;
-        let consequence = if full.refuses { "its senders must wait" } else { "retention can delete the oldest" };
+        let consequence = match (full.refuses, full.has_refused) {
+            (true, true) => "its senders must wait now",
+            (true, false) => "beyond that its senders must wait",
+            (false, _) => "beyond that retention can delete the oldest",
+        };
         Some(format!(
-            "the queue {group:?} holds at least {}% of the {} bytes that it may hold in {topic}-{}, and beyond that {consequence}; \
+            "the queue {group:?} holds at least {}% of the {} bytes that it may hold in {topic}-{}, and {consequence}; \
              deal with its waiting and dead records, or raise tidemark.hold.bytes of the topic; if nobody needs the queue, run \
              `tidemark queue set {name} --hold off` and `tidemark queue delete {name}`",
             // A report that changes all the time would keep an edge's link busy.

@@ -75,6 +75,7 @@ pub struct Partition {
     /// Whether groups and queues must wait for the work that the core knows to be finished.
     pub(super) awaits_takeover: AtomicBool,
     pub(super) queue_needs: Mutex<super::queue_hold::QueueNeeds>,
+    pub(super) has_queue_refused: AtomicBool,
     pub(super) plain_from: Mutex<super::plain::PlainFrom>,
     pub(super) dedup: DedupSlot,
     pub(super) space_use: super::space::SpaceUse,
@@ -135,6 +136,7 @@ impl Partition {
             handed_over: Mutex::default(),
             awaits_takeover: AtomicBool::new(false),
             queue_needs: Mutex::default(),
+            has_queue_refused: AtomicBool::new(false),
             plain_from: Mutex::default(),
             dedup: DedupSlot::default(),
             space_use: Default::default(),

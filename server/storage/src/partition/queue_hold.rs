@@ -51,6 +51,8 @@ pub struct FullHold {
     pub bytes: u64,
     pub bytes_max: u64,
     pub refuses: bool,
+    /// Whether it has refused the last batch.
+    pub has_refused: bool,
 }
 
 /// Returns the bytes from an offset on, also those that only the store has.
@@ -171,6 +173,7 @@ impl Partition {
             // A new leader accepts batches until it has loaded the queue.
             let Some(need) = self.need_of(group) else { continue };
             if self.replica.with_log(|log| if_cached(|| bytes_from(log, need.unfinished) > allowed))? == Some(true) {
+                self.has_queue_refused.store(true, Relaxed);
                 return Err(AppendError::Storage(format!(
                     "the queue {group:?} has {} bytes of unfinished records, which is tidemark.hold.bytes; check its \
                      workers, or raise that limit",
@@ -178,6 +181,7 @@ impl Partition {
                 )));
             }
         }
+        self.has_queue_refused.store(false, Relaxed);
         Ok(())
     }
 
@@ -191,7 +195,8 @@ impl Partition {
         let bytes_max = queues.bytes_max;
         let measure = |offset, refuses| {
             let bytes = self.replica.with_log(|log| if_cached(|| bytes_from(log, offset))).ok()??;
-            (bytes >= bytes_max / 4 * 3).then_some(FullHold { bytes, bytes_max, refuses })
+            let has_refused = refuses && self.has_queue_refused.load(Relaxed);
+            (bytes >= bytes_max / 4 * 3).then_some(FullHold { bytes, bytes_max, refuses, has_refused })
         };
         let expires = settings.log.deletes && (settings.log.retention_ms >= 0 || settings.log.retention_bytes >= 0);
         let refusing = (hold == QueueHold::Refuse && queues.has_refusal).then(|| measure(need.unfinished, true));
