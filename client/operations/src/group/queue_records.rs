@@ -369,14 +369,11 @@ impl QueueRecords {
             Ok(ManageQueueResponse { postponed: 1.., .. }) => {
                 ("too many records wait before it".to_owned(), "run this again when the workers have come nearer")
             }
-            Ok(_) => (
-                "a worker or another command has taken it meanwhile".to_owned(),
-                "if it was a worker, both queues process the record",
-            ),
+            Ok(_) => ("it no longer waits there".to_owned(), "a worker that has taken it meanwhile processes it too"),
             Err(error) => (error.to_string(), "run this again, which appends no second copy"),
         };
         Err(refused(
-            format!("topic {target} has the record, but this move has not deleted it from the queue: {cause}"),
+            format!("topic {target} has the record, but its deletion from the queue is not confirmed: {cause}"),
             next,
         ))
     }
