@@ -49,6 +49,25 @@ async fn the_check_tells_of_a_refused_message_whose_sender_does_not_wait() -> Re
 }
 
 #[tokio::test]
+async fn the_check_tells_of_messages_that_a_full_hold_keeps_out_after_their_sender_has_left() -> Result {
+    let broker = start();
+    cli(&broker, "topic create q --config tidemark.hold.bytes=1048576").success();
+    cli(&broker, "queue set q --hold refuse --topics q").success();
+    until("the queue is loaded", || cli(&broker, "queue describe q").out.contains("\nq "));
+    let mut sender = connect(&broker).await;
+    let link = sender.sender("q").await?;
+    for number in 0..10 {
+        sender.send(link, &large(number)).await?;
+    }
+    sender.start(link, &large(10)).await?;
+    sender.flush().await;
+    until("the sender waits", || cli(&broker, "cluster status --check").out.contains("must wait now"));
+    drop(sender);
+    until("the loss is reported", || cli(&broker, "cluster losses").out.contains("for \"q\""));
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_subscriber_receives_any_amount_before_it_acknowledges_and_gets_it_again() -> Result {
     let broker = with_ports(crate::program::broker()).set("tidemark.memory.bytes", "268435456").start();
     let mut subscriber = listen(&broker, "/topic/t", 0).await;

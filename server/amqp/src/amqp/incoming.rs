@@ -57,13 +57,9 @@ struct Arriving {
 pub(super) struct Answer {
     id: u32,
     is_settled: bool,
-    /// A JMS sender waits only for the outcome of a durable message.
-    is_durable: bool,
     /// Its part of the uncommitted bytes, which is 0 if it is not stored.
     weight: usize,
     is_message: bool,
-    /// The address of its link, if that has one.
-    address: Option<Arc<Address>>,
 }
 
 impl Incoming {
@@ -176,15 +172,9 @@ impl Amqp {
         let refusal = refusal.or(LIMIT
             .unless(self.events.len() < PENDING_MAX, "10,000 messages of the connection wait for their outcomes")
             .err());
-        let answer = Answer {
-            id,
-            is_settled,
-            is_durable,
-            weight: OVERHEAD + bytes.len(),
-            is_message: matches!(target, Target::Address(_)),
-            address: if let Target::Address(address) = &target { address.clone() } else { None },
-        };
-        let sent = match (target, transaction, refusal) {
+        let answer =
+            Answer { id, is_settled, weight: OVERHEAD + bytes.len(), is_message: matches!(target, Target::Address(_)) };
+        let sent = match (&target, transaction, refusal) {
             (Target::Address(target), Some(transaction), refusal) => {
                 return self
                     .send_in(transaction, place, &answer, target.as_deref(), refusal.map_or(Ok(&bytes), Err))
@@ -197,6 +187,13 @@ impl Amqp {
                 Some(sent) => sent.unwrap_or_else(Sent::refused),
                 None => return Ok(()),
             },
+        };
+        let sent = match target {
+            // A JMS sender waits only for the outcome of a durable message.
+            Target::Address(address) if (is_settled || !is_durable) && client.device.is_none() => {
+                sent.unawaited(&client, address)
+            }
+            _ => sent,
         };
         let (answer, serial) =
             (Answer { weight: if sent.is_stored { answer.weight } else { 0 }, ..answer }, self.link(place)?.serial);
@@ -266,13 +263,6 @@ impl Amqp {
         self.wire.uncommitted_bytes -= answer.weight;
         if answer.is_message {
             self.wire.client.note_outcome(&outcome, is_stored != answer.is_settled);
-            if let Outcome::Rejected(fault) = &outcome
-                && (fault.is(TOO_LARGE) || fault.is(LIMIT))
-                && (answer.is_settled || !answer.is_durable)
-                && self.wire.client.device.is_none()
-            {
-                self.wire.client.report_dropped(answer.address.as_deref().map(Address::name), fault);
-            }
         }
         match (place.filter(|place| matches!(self.links[place].role, Role::Incoming(_))), outcome) {
             (_, Outcome::Rejected(fault)) if is_stored && fault.is(UNAVAILABLE) => return Err(fault),

@@ -23,6 +23,7 @@ mod source;
 mod stored_queues;
 mod subscriptions;
 mod transaction;
+mod unawaited;
 mod unsettled;
 mod unused;
 mod wildcards;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{Record, wire::health::Loss};
+use tidemark_client::Record;
 use tidemark_devices::CommandEnd;
-use tidemark_server_gateway::{Actor, Admitted, Permission};
+use tidemark_server_gateway::{Admitted, Permission};
 
 use super::Client;
 use crate::{
@@ -159,17 +159,6 @@ impl Client {
             None => async { self.start(self.prepare(target, bytes).await?).await }.await,
         };
         sent.unwrap_or_else(Sent::refused)
-    }
-
-    /// Reports a message that is gone, although its sender may believe that it has arrived.
-    pub fn report_dropped(&self, target: Option<&str>, cause: &Fault) {
-        let Actor { principal, address } = &self.access.actor;
-        let target = target.map(|name| format!(", for {name:?}")).unwrap_or_default();
-        let message = format!(
-            "the broker has refused messages of AMQP or STOMP whose senders did not wait for the result; the last came from \
-             {principal} at {address}{target}: {cause}"
-        );
-        self.services.cluster.broker.report_more_lost(Loss::counted("amqp/refused".to_owned(), 1, message));
     }
 
     /// Counts the outcome of a client's message. The log gets a refusal, and whatever the client will not hear of.

@@ -159,7 +159,7 @@ impl Client {
         self.note_outcome(outcome, true);
         match outcome.clone().into_result() {
             Err(fault) if !fault.is(NOT_FOUND) && *outcome != Outcome::Released => {
-                self.report_dropped(Some(address), &fault)
+                self.services.report_dropped(&self.access.actor, Some(address), &fault)
             }
             _ => {}
         }

@@ -165,7 +165,9 @@ impl Stomp {
                 .map(|()| None);
         }
         self.until(|own| own.routed.len() < PENDING_MAX).await?;
-        let Sent { is_stored, mut outcome } = self.during(client.send(Some(&address), &bytes, false)).await?;
+        let sent = self.during(client.send(Some(&address), &bytes, false)).await?;
+        let Sent { is_stored, mut outcome } =
+            if receipt.is_none() { sent.unawaited(&client, Some(address.into())) } else { sent };
         // A service must outlast a caller that has left before its reply.
         let is_told = is_stored || receipt.is_some();
         let conclude = move |outcome: Outcome| {
