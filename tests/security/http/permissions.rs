@@ -20,7 +20,7 @@ const PUBLIC_PATHS: [&str; 10] = [
     "/console/style.css",
     "/console/{folder}/{file}",
 ];
-const GUARDED_LISTS: [&str; 9] = [
+const GUARDED_LISTS: [&str; 10] = [
     "/v1/admin/users",
     "/v1/admin/acls",
     "/v1/tenants",
@@ -30,6 +30,7 @@ const GUARDED_LISTS: [&str; 9] = [
     "/v1/admin/cluster",
     "/v1/admin/edges",
     "/v1/admin/groups:describe",
+    "/v1/admin/groups:records",
 ];
 const POLL: &str = "GET /consumers/g/instances/a/records?timeout=30000";
 const DELETE: &str = "DELETE /consumers/g/instances/a";
@@ -45,6 +46,8 @@ fn valid_request(method: &str, path: &str) -> (&'static str, &'static str) {
     match (method, path.rsplit('/').next().unwrap()) {
         ("GET", "records") => ("?offset=0", ""),
         ("POST", "groups:reset") => ("?group=g", r#"{"to":"earliest"}"#),
+        ("POST", "groups:moveRecord") => ("?group=g", r#"{"offset":0,"to":"t"}"#),
+        ("POST", "groups:redriveRecord" | "groups:removeRecord") => ("?group=g", r#"{"offset":0}"#),
         (_, last) if last.starts_with("groups:") => ("?group=g", ""),
         ("POST", "t") if path.starts_with("/v1/admin/") => ("", r#"{"partitions":2}"#),
         ("PUT", _) if path.starts_with("/v1/admin/routes/") => ("", r#"{"from":"t","to":"u"}"#),
