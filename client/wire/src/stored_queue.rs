@@ -157,7 +157,7 @@ impl StoredQueue {
     pub fn advance(&mut self, other: &Self) {
         let (theirs, mut common): (Vec<_>, _) = (other.all_unfinished().collect(), Vec::new());
         let written_ms = self.written_ms.max(other.written_ms);
-        for own in Vec::from_iter(self.all_unfinished()) {
+        for own in self.all_unfinished() {
             let first = theirs.partition_point(|one| one.offsets.end <= own.offsets.start);
             common.extend(theirs[first..].iter().take_while(|one| one.offsets.start < own.offsets.end).map(|one| {
                 Unfinished {

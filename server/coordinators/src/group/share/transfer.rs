@@ -1,10 +1,6 @@
 //! Exports the states of a share group, and imports those that it had in another cluster.
 
-use tidemark_wire::{
-    queue::QueueState,
-    stored_queue::{NUMBER_MAX, StoredQueue},
-    whole_queue::WholeQueue,
-};
+use tidemark_wire::{queue::QueueState, stored_queue::NUMBER_MAX, whole_queue::WholeQueue};
 
 use super::group::PartitionId;
 use crate::group::{GroupCoordinator, GroupError};
@@ -57,9 +53,9 @@ impl GroupCoordinator {
             let topics = at.config.topics();
             group.first_sight(topics.name_of(partition.0).ok_or(GroupError::CoordinatorNotAvailable)?, &topics);
             let own = group.states.get(&partition).filter(|_| advances).map(decoded).transpose()?;
+            let mut new = own.as_ref().unwrap_or(given).clone();
             // The leader epochs of the other cluster mean nothing here.
-            let state = StoredQueue { batch_epoch: None, ..given.state.clone() };
-            let mut new = own.clone().unwrap_or_else(|| WholeQueue { state, ..given.clone() });
+            new.state.batch_epoch = None;
             if let Some(own) = own {
                 new.advance(given);
                 if (own.state.next_offset, &own.state.unfinished) == (new.state.next_offset, &new.state.unfinished) {
