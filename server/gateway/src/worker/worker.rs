@@ -181,10 +181,7 @@ impl<C: Consumers> Worker<C> {
             {
                 Box::pin(self.regain()).await;
             }
-            // What was acquired in advance must not overtake a record that goes back.
-            if !self.is_ahead || self.ledger.returned.is_empty() {
-                self.hand_out();
-            }
+            self.hand_out();
             let is_leaving = !self.ledger.flushes.is_empty();
             let held_until = acquired_at + if self.is_ahead { AHEAD_HOLD } else { HOLD_MAX };
             if is_leaving || !self.ledger.returned.is_empty() || Instant::now() >= held_until {
@@ -338,8 +335,8 @@ impl<C: Consumers> Worker<C> {
             let turns = (1..=members.len()).map(|step| (self.ledger.turn + step) % members.len());
             let find = |leases_max| turns.clone().find(|turn| self.room(&members[*turn], leases_max) > 0);
             let Some(turn) = find(FAIR_SHARE).or_else(|| find(usize::MAX)) else { return };
-            // The room may follow the return of a record.
-            if self.is_ahead && !self.inbox.is_empty() {
+            // What was acquired in advance must not overtake a record that goes back, and an order may still bring one.
+            if self.is_ahead && (!self.ledger.returned.is_empty() || !self.inbox.is_empty()) {
                 return;
             }
             let Some((receipt, message)) = self.held.pop_front() else { return };
