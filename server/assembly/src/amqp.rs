@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tidemark_amqp::{AddressRules, AmqpConfig, AmqpOptions, Dialect, Router};
 use tidemark_bridge_http::BridgeConfig;
-use tidemark_client::wire::queue_admin::items;
 use tidemark_devices::DeviceService;
 use tidemark_mqtt::Rules;
 use tidemark_server::{
@@ -81,7 +80,7 @@ impl EmbeddedAmqp {
                     .try_into()
                     .ok()
                     .map(Duration::from_millis),
-                auto_deleted: items(settings.text("tidemark.amqp.auto.delete")).map(str::to_owned).collect(),
+                auto_deleted: bridge::items(settings, "tidemark.amqp.auto.delete").map(str::to_owned).collect(),
                 mqtt: None,
             };
             let mqtt_rules = mqtt_rules::parse_rules(settings.text(mqtt_rules::MAP)).map_err(|cause| {

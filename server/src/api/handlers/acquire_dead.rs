@@ -1,14 +1,13 @@
 //! AcquireDead, one of Tidemark's own requests: locks the dead records of a share group that it names.
 
-use bytes::Bytes;
 use tidemark_wire::{
     queue::ENTRIES_MAX, queue_admin::AcquireDeadRequest, queue_links::AcquireRecordsRequest, shape::Shape,
 };
 
-use super::receive_records::lock_ms;
+use super::{acquire_records::reply, receive_records::lock_ms};
 use crate::{
     api::{
-        HandlerAction, Part, RequestContext,
+        HandlerAction, RequestContext,
         share::{self, PartitionResults, ShareError, ShareFetch},
     },
     queue::{Demand, Holder},
@@ -19,12 +18,7 @@ pub(in crate::api) static REQUEST: Shape = AcquireDeadRequest::SHAPE;
 
 pub(in crate::api) fn handle(context: &RequestContext, request: AcquireDeadRequest) -> HandlerAction {
     let context = context.clone();
-    HandlerAction::now_or_exclusive(async move {
-        let mut reply = PartitionResults::fetched(&context, acquire(&context, request.acquire).await)?;
-        // The response around that of ReceiveRecords has no tagged fields.
-        reply.parts.push(Part::Bytes(Bytes::from_static(&[0])));
-        Ok(reply)
-    })
+    HandlerAction::now_or_exclusive(async move { reply(&context, acquire(&context, request.acquire).await) })
 }
 
 async fn acquire(

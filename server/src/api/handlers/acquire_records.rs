@@ -5,7 +5,7 @@ use tidemark_wire::{queue::ENTRIES_MAX, queue_links::AcquireRecordsRequest, shap
 
 use super::receive_records::receive;
 use crate::api::{
-    HandlerAction, Part, RequestContext,
+    HandlerAction, Part, Reply, RequestContext,
     share::{self, PartitionResults, ShareError},
 };
 
@@ -24,9 +24,16 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AcquireRecordsRe
             }
             receive(&context, asked, Some(offsets)).await
         };
-        let mut reply = PartitionResults::fetched(&context, received.await)?;
-        // The response around that of ReceiveRecords has no tagged fields.
-        reply.parts.push(Part::Bytes(Bytes::from_static(&[0])));
-        Ok(reply)
+        reply(&context, received.await)
     })
+}
+
+/// Encodes the response around that of ReceiveRecords, which has no tagged fields.
+pub(super) fn reply(
+    context: &RequestContext,
+    received: Result<(PartitionResults, i32), ShareError>,
+) -> Result<Reply, String> {
+    let mut reply = PartitionResults::fetched(context, received)?;
+    reply.parts.push(Part::Bytes(Bytes::from_static(&[0])));
+    Ok(reply)
 }
