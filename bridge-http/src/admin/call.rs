@@ -52,7 +52,7 @@ pub(super) async fn serve(
         }
         name => name.map_or_else(|| String::from_utf8_lossy(&in_path).into_owned(), str::to_owned),
     };
-    let bytes = bridge.bodies.take(&head.headers, body).await?.bytes;
+    let bytes = bridge.bodies().take(&head.headers, body).await?.bytes;
     let mut body = Value::Null;
     if !bytes.trim_ascii().is_empty() {
         body = serde_json::from_slice(&json_body::text(&bytes, Charset::Utf8)?).unwrap_or_default();

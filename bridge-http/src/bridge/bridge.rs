@@ -9,7 +9,7 @@ use tidemark_server_gateway::{LocalBroker, LocalCluster};
 use tidemark_system::States;
 use tokio::sync::{OnceCell, Semaphore, watch};
 
-use super::{metrics::Counters, spool::SpoolSpace};
+use super::{fairness::TenantsParts, metrics::Counters, spool::SpoolSpace};
 use crate::{
     BridgeConfig, MetricsPage,
     http::{body::BodyLimits, keep_alive},
@@ -24,6 +24,8 @@ const BATCH_BYTES: usize = 320 * 1024;
 #[derive(Clone)]
 pub(crate) struct Bridge {
     pub(crate) session: Arc<Session>,
+    /// The tenant against whose part of the pools the caller counts.
+    pub(crate) tenant: Option<Arc<str>>,
     shared: Arc<Shared>,
 }
 
@@ -51,8 +53,9 @@ pub struct Embedding {
 pub(crate) struct Shared {
     pub(crate) config: BridgeConfig,
     pub(crate) keep_alive: Option<HeaderValue>,
-    pub(crate) bodies: BodyLimits,
-    pub(crate) responses: MemoryBudget,
+    pub(super) bodies: BodyLimits,
+    pub(super) responses: MemoryBudget,
+    pub(crate) tenants: TenantsParts,
     /// Each download holds a permit, in place of a part of the budget for responses.
     pub(crate) downloads: Arc<Semaphore>,
     pub(crate) spool_space: SpoolSpace,
@@ -61,7 +64,7 @@ pub(crate) struct Shared {
     pub(crate) host: Host,
     pub(crate) devices: Option<DeviceRoutes>,
     pub(crate) probe: Option<Arc<dyn super::BrokerProbe>>,
-    pub(super) broker: Option<Arc<dyn LocalBroker>>,
+    pub(crate) broker: Option<Arc<dyn LocalBroker>>,
     /// The client of that broker that all users share, from its first use on.
     pub(super) cluster: OnceCell<Arc<LocalCluster>>,
     pub(crate) sessions: Sessions,
@@ -93,6 +96,7 @@ impl Bridge {
             bodies: BodyLimits::new(config.body_bytes_max, config.large_bodies_total_bytes_max),
             downloads: Arc::new(Semaphore::new(config.downloads_max.min(Semaphore::MAX_PERMITS))),
             spool_space: SpoolSpace::new(config.spool_directory.clone()),
+            tenants: TenantsParts::default(),
             partition_counts: PartitionCounts::default(),
             keep_alive: keep_alive::announcement(config.idle_timeout),
             config,
@@ -107,12 +111,14 @@ impl Bridge {
             metrics_page,
             stopping,
         };
-        Self { session: Arc::clone(shared.sessions.own()), shared: Arc::new(shared) }
+        Self { session: Arc::clone(shared.sessions.own()), tenant: None, shared: Arc::new(shared) }
     }
 
     /// Returns the same bridge for another caller.
     pub(crate) fn with_session(&self, session: Arc<Session>) -> Self {
-        Self { session, shared: Arc::clone(&self.shared) }
+        let principal = Arc::clone(&session.principal);
+        Self { session, tenant: None, shared: Arc::clone(&self.shared) }
+            .for_user(principal.strip_prefix("User:").unwrap_or_default())
     }
 
     /// Returns the milliseconds since 1970.
@@ -127,7 +133,7 @@ impl Bridge {
         config: TopicReaderConfig,
         response_bytes: usize,
     ) -> Result<Reading, ReadError> {
-        Reading::open(self.session.client.clone(), &self.responses, topic, config, response_bytes).await
+        Reading::open(self.session.client.clone(), &self.responses(), topic, config, response_bytes).await
     }
 }
 

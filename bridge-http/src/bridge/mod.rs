@@ -6,6 +6,8 @@ pub(crate) mod admission;
 mod append;
 #[allow(clippy::module_inception)]
 mod bridge;
+pub(crate) mod expiry;
+mod fairness;
 pub(crate) mod metrics;
 pub(crate) mod missed;
 pub(crate) mod poll_deadline;

@@ -10,6 +10,12 @@ pub trait BrokerProbe: Send + Sync {
     /// Returns the metrics for which it may have to ask other brokers.
     fn metrics(&self) -> BoxFuture<'_, String>;
 
+    /// Whether the series of single edges need a login.
+    #[doc(hidden)]
+    fn hides_edges(&self) -> bool {
+        false
+    }
+
     /// Returns why a request, which may name a topic, must go to another broker.
     #[doc(hidden)]
     fn outage(&self, _topic: Option<&str>) -> Option<String> {

@@ -6,6 +6,7 @@
 use std::{collections::VecDeque, fs::File, io, os::unix::fs::FileExt, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
+use tidemark_system::shares::{Share, Shares};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::http::error::{Kind, Problem};
@@ -21,9 +22,16 @@ pub(crate) struct SpoolSpace {
     memory: Arc<Semaphore>,
     disk: Arc<Semaphore>,
     directory: Arc<PathBuf>,
+    /// What tenants hold of the disk space, and the one to which this counts.
+    shares: Shares,
+    tenant: Option<Arc<str>>,
 }
 
 impl SpoolSpace {
+    pub(crate) fn for_tenant(&self, tenant: Option<Arc<str>>) -> Self {
+        Self { tenant, ..self.clone() }
+    }
+
     pub(crate) fn new(directory: Option<PathBuf>) -> Self {
         Self::with_limits(directory.unwrap_or_else(std::env::temp_dir), MEMORY_BYTES_MAX, DISK_BYTES_MAX)
     }
@@ -31,7 +39,7 @@ impl SpoolSpace {
     fn with_limits(directory: PathBuf, memory_bytes: usize, disk_bytes: usize) -> Self {
         let [memory, disk] =
             [memory_bytes, disk_bytes].map(|bytes| Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS))));
-        Self { memory, disk, directory: Arc::new(directory) }
+        Self { memory, disk, directory: Arc::new(directory), shares: Shares::default(), tenant: None }
     }
 }
 
@@ -53,6 +61,7 @@ struct BlockFile {
     read: u64,
     written: u64,
     space: OwnedSemaphorePermit,
+    part: Option<Share>,
 }
 
 impl Spool {
@@ -106,9 +115,14 @@ impl Spool {
             Some(file) => file,
             none => {
                 let file = tempfile::tempfile_in(&*self.space.directory)?;
-                none.insert(BlockFile { file, read: 0, written: 0, space: reserve(0)? })
+                let part = self.space.tenant.clone().map(|tenant| self.space.shares.empty(tenant));
+                none.insert(BlockFile { file, read: 0, written: 0, space: reserve(0)?, part })
             }
         };
+        let (held, free) = (file.space.num_permits() + space.num_permits(), self.space.disk.available_permits());
+        if file.part.as_mut().is_some_and(|part| held > free || !part.resize(held, free)) {
+            return Err(io::Error::other("the results of a tenant's uploads have reached its part of the disk"));
+        }
         file.file.write_all_at(&[&length.to_be_bytes()[..], &block].concat(), file.written)?;
         file.written += u64::from(length) + 4;
         file.space.merge(space);

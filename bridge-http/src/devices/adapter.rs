@@ -13,6 +13,7 @@ use axum::{
 };
 use bytes::Bytes;
 use futures_util::FutureExt;
+use tidemark_client::wire::tenancy::PAYER_PREFIX;
 use tidemark_devices::{Adapter, Cause, Client, DeviceError, Devices, Kind, LoginAttempt, Subject, Upload, Wait};
 use tokio::time::sleep;
 
@@ -106,7 +107,9 @@ async fn serve(bridge: Bridge, routes: DeviceRoutes, request: Request) -> Result
     let ([tenant, device], is_message) =
         ([0, 1].map(|place| names.get(place).map_or("", String::as_str)), path[0] != "command");
     let subject = devices.authorize(&client, tenant, device, is_message).await?;
-    let body = bridge.bodies.collect(body).await?;
+    let bridge = bridge.for_user(&[PAYER_PREFIX, &subject.tenant.id].concat());
+    let _part = bridge.take_request()?;
+    let body = bridge.bodies().collect(body).await?;
     if let seconds @ 1.. = devices.charge(&client, &subject.tenant, 0).as_millis().div_ceil(1000) {
         let error =
             Cause::Limited.because("the devices of the tenant have exceeded their producer_byte_rate").to_json();

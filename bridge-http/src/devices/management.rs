@@ -34,8 +34,14 @@ const TENANCY: Parameters = &[
     ("quota", "The bytes per second of the user, and those of the devices."),
     ("partitions", "The most partitions under the tenant's prefix."),
     ("disk", "The most bytes under the tenant's prefix on one broker."),
+    ("add-administrator", "A further user who manages the tenant. It may be repeated."),
+    ("remove-administrator", "A user who no longer does so. It may be repeated."),
+    ("add-edge", "A further edge, at which the devices log in that name it in ext.edge. It may be repeated."),
+    ("remove-edge", "An edge at which no device of the tenant logs in any more. It may be repeated."),
     ("adopt", "With true, the tenant gets the topics that already have its prefix."),
 ];
+const DELETION: Parameters =
+    &[("purge", "With true, the tenant's topics and groups are removed too, also at its edges.")];
 const COMMAND: Parameters = &[
     ("command", "The name of the command."),
     ("timeout", "How long to wait for the response, such as 10s. Without it, the command is one-way."),
@@ -43,13 +49,14 @@ const COMMAND: Parameters = &[
 ];
 
 #[rustfmt::skip]
-static ROWS: [(Method, &str, &str, &str); 16] = [
+static ROWS: [(Method, &str, &str, &str); 17] = [
     (Method::GET, "/v1/tenants", "searchTenants", "Lists tenants."),
     (Method::POST, "/v1/tenants", "createTenant", "Adds a tenant with a generated id."),
     (Method::POST, "/v1/tenants/{tenant}", "createTenantWithId", "Adds a tenant."),
     (Method::GET, "/v1/tenants/{tenant}", "getTenant", "Returns a tenant."),
     (Method::PUT, "/v1/tenants/{tenant}", "updateTenant", "Replaces a tenant."),
     (Method::DELETE, "/v1/tenants/{tenant}", "deleteTenant", "Deletes a tenant with its devices."),
+    (Method::GET, "/v1/holdings/{tenant}", "getHoldings", "Lists all that a tenant has, with its limits and their use."),
     (Method::GET, "/v1/devices/{tenant}", "searchDevices", "Lists the devices of a tenant."),
     (Method::POST, "/v1/devices/{tenant}", "createDevice", "Adds a device with a generated id."),
     (Method::DELETE, "/v1/devices/{tenant}", "deleteDevices", "Deletes all devices of a tenant."),
@@ -67,6 +74,7 @@ fn parameters(method: &Method, path: &str) -> Parameters {
         ("GET", ["tenants"]) => &SEARCH[..5],
         ("GET", ["devices", _]) => SEARCH,
         ("POST" | "PUT", ["tenants", ..]) => TENANCY,
+        ("DELETE", ["tenants", _]) => DELETION,
         (_, ["commands", ..]) => COMMAND,
         _ => &[],
     }
@@ -116,7 +124,7 @@ async fn serve(bridge: Bridge, routes: DeviceRoutes, request: Request) -> Result
         );
     }
     let (body, [resource, tenant, device]) =
-        (bridge.bodies.take(&head.headers, body).await?, [(); 3].map(|()| path.next().unwrap_or_default()));
+        (bridge.bodies().take(&head.headers, body).await?, [(); 3].map(|()| path.next().unwrap_or_default()));
     let request = ManageDevicesRequest {
         method: method.to_string(),
         resource,

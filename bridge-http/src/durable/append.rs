@@ -30,7 +30,7 @@ pub(super) async fn append(
     let topic = protocol::topic_of(&name)?;
     let (head, body) = request.into_parts();
     let headers = &head.headers;
-    let body = bridge.bodies.take(headers, body).await?;
+    let body = bridge.bodies().take(headers, body).await?;
     let producer = producer_of(headers)?;
     let (writer_sequence, closed) = (protocol::text(headers, "Stream-Seq")?, protocol::asks_to_close(headers));
     let mut stream = Stream::open(&bridge, &topic).await?;

@@ -37,7 +37,7 @@ pub(super) async fn create(
     let topic = protocol::topic_of(&name)?;
     let (head, body) = request.into_parts();
     let headers = &head.headers;
-    let body = bridge.bodies.take(headers, body).await?;
+    let body = bridge.bodies().take(headers, body).await?;
     let content_type = protocol::text(headers, "Content-Type")?.unwrap_or("application/octet-stream").to_owned();
     let mut settings = Settings { content_type, expiry: expiry_of(headers)?, source: None };
     let mut messages = fork::inherit(&bridge, &topic, headers, &mut settings).await?;

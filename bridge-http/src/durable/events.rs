@@ -110,7 +110,7 @@ impl Reader {
             control["upToDate"] = true.into();
         }
         write_event(&mut events, "control", &control.to_string());
-        Ok(chunk.reservation.hold(&self.bridge.responses, events.into_bytes())?)
+        Ok(chunk.reservation.hold(&self.bridge.responses(), events.into_bytes())?)
     }
 }
 

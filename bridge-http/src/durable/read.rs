@@ -100,7 +100,7 @@ pub(super) async fn read(
     headers.insert(CONTENT_TYPE, protocol::value(&settings.content_type));
     let body = content::join(&settings.content_type, &chunk.messages);
     let body = coding::encode(coding::accepted(&head.headers), &mut headers, body).await;
-    Ok((headers, chunk.reservation.hold(&bridge.responses, body)?).into_response())
+    Ok((headers, chunk.reservation.hold(&bridge.responses(), body)?).into_response())
 }
 
 /// Unlike the bridge's own routes, this protocol ignores unknown parameters: its extensions add some.

@@ -41,6 +41,10 @@ impl BodyLimits {
         Self { bytes_max, budget: MemoryBudget::new(together_bytes_max).exempting(FREE_BYTES) }
     }
 
+    pub(crate) fn for_tenant(&self, tenant: Option<std::sync::Arc<str>>) -> Self {
+        Self { bytes_max: self.bytes_max, budget: self.budget.for_tenant(tenant) }
+    }
+
     /// Reads a body to its end and decompresses it.
     ///
     /// # Errors

@@ -68,7 +68,7 @@ async fn receive(State(bridge): State<Bridge>, path: QueuePath, request: Request
         .unwrap_or(Encoding::Json);
     let deadline = deadline.after(wait.unwrap_or_default().min(bridge.config.wait_max));
     let (records, reservation) = loop {
-        let reservation = bridge.responses.reserve(options.bytes_max).await?;
+        let reservation = bridge.responses().reserve(options.bytes_max).await?;
         let records = queue.receive(&options).await.map_err(problem)?;
         if !records.is_empty() {
             break (records, reservation);
@@ -79,7 +79,7 @@ async fn receive(State(bridge): State<Bridge>, path: QueuePath, request: Request
             break Default::default();
         }
     };
-    let body = match reservation.hold(&bridge.responses, encode(&queue, &records, encoding)) {
+    let body = match reservation.hold(&bridge.responses(), encode(&queue, &records, encoding)) {
         Ok(body) => body,
         Err(error) => {
             queue.give_back(&records.iter().map(|(receipt, _)| *receipt).collect::<Vec<_>>()).await;

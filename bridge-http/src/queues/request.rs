@@ -36,7 +36,7 @@ pub(super) async fn parse(
     path::topic(&topic)?;
     Query::parse_or_advise(request.uri().query(), &[], Some("the options of a queue go into the JSON body"))?;
     let (head, body) = request.into_parts();
-    let body = bridge.bodies.take(&head.headers, body).await?;
+    let body = bridge.bodies().take(&head.headers, body).await?;
     bridge.session.client.topic(&topic).await?;
     let members = match body.bytes.trim_ascii() {
         [] => Some(json!({})),

@@ -90,7 +90,7 @@ impl Call {
     /// Reads and decompresses the body, and checks that it is JSON. An empty body becomes `{}`.
     pub(super) async fn read_json(&mut self) -> Result<RequestBody, RestError> {
         let body = self.take_body();
-        let mut body = self.bridge.bodies.take(&self.head.headers, body).await?;
+        let mut body = self.bridge.bodies().take(&self.head.headers, body).await?;
         let is_empty = body.bytes.trim_ascii().is_empty();
         body.bytes = if is_empty { "{}".into() } else { json_body::text(&body.bytes, Charset::Utf8)? };
         Ok(body)

@@ -91,7 +91,7 @@ impl<'a> RecordList<'a> {
 
     /// Takes memory for a full list from the budget of all responses.
     pub(super) async fn reserve(&mut self) -> Result<(), RestError> {
-        self.reservation = self.bridge.responses.reserve(self.bytes_max).await?;
+        self.reservation = self.bridge.responses().reserve(self.bytes_max).await?;
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl<'a> RecordList<'a> {
             (CACHE_CONTROL, HeaderValue::from_static("no-store")),
         ]);
         let body = coding::encode(codec, &mut headers, (self.json + "]").into_bytes()).await;
-        let body = self.reservation.hold(&self.bridge.responses, body)?;
+        let body = self.reservation.hold(&self.bridge.responses(), body)?;
         add(&self.bridge.counters.records_read, self.records as u64);
         add(&self.bridge.counters.bytes_read, body.len() as u64);
         Ok((headers, body).into_response())

@@ -8,14 +8,16 @@ use axum::{
     http::{
         HeaderMap, HeaderValue, Method, Uri,
         header::{CONTENT_TYPE, VARY},
+        request::Parts,
     },
     response::IntoResponse,
 };
 use serde_json::{Value, json};
+use tidemark_server_gateway::Actor;
 use tokio::time::timeout;
 
 use crate::{
-    bridge::{Bridge, route::Route},
+    bridge::{Bridge, admission, route::Route},
     console,
     http::{
         coding,
@@ -27,6 +29,7 @@ use crate::{
     },
 };
 
+const EDGE_LABEL: &str = "{edge=\"";
 /// The bridge is not ready if the brokers take longer than this to respond.
 const READY_IN: Duration = Duration::from_secs(2);
 
@@ -101,7 +104,7 @@ pub(crate) async fn ready(State(bridge): State<Bridge>, uri: Uri) -> Result<Json
         probe.readiness().await.map_err(|cause| Problem::new(Kind::BrokerUnavailable, cause))?;
         return Ok(Json(json!({"ready": true})));
     }
-    crate::bridge::admission::check_service(&bridge, None)?;
+    admission::check_service(&bridge, None)?;
     match timeout(READY_IN, bridge.session.client.check_writable()).await {
         Ok(Ok(brokers)) => Ok(Json(json!({"ready": true, "brokers": brokers}))),
         // Probes repeat every few seconds, so their failures are not logged.
@@ -114,15 +117,29 @@ pub(crate) async fn ready(State(bridge): State<Bridge>, uri: Uri) -> Result<Json
     }
 }
 
+/// Whether the caller could also run `tidemark edge list`.
+async fn may_see_edges(bridge: &Bridge, head: &Parts) -> bool {
+    let Ok((bridge, _)) = admission::authenticate(bridge, head).await else { return false };
+    let actor = Actor { principal: bridge.session.principal.clone(), address: bridge.session.address };
+    bridge.broker.as_ref().is_some_and(|broker| broker.may_describe_cluster(&actor))
+}
+
 /// Counters of the process and the bridge, for Prometheus.
-pub(crate) async fn metrics(State(bridge): State<Bridge>, request_headers: HeaderMap) -> impl IntoResponse {
+pub(crate) async fn metrics(State(bridge): State<Bridge>, head: Parts) -> impl IntoResponse {
     let mut page = (bridge.metrics_page)();
+    if page.contains(EDGE_LABEL)
+        && bridge.probe.as_ref().is_some_and(|probe| probe.hides_edges())
+        && !may_see_edges(&bridge, &head).await
+    {
+        page = page.lines().filter(|line| !line.contains(EDGE_LABEL)).flat_map(|line| [line, "\n"]).collect();
+        page += "# The series of single edges need a login with Describe on the cluster.\n";
+    }
     bridge.counters.expose(&mut page);
     if let Some(probe) = &bridge.probe {
         page += &probe.metrics().await;
     }
     let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, content_type)]);
-    let page = coding::encode(coding::accepted(&request_headers), &mut headers, page.into_bytes()).await;
+    let page = coding::encode(coding::accepted(&head.headers), &mut headers, page.into_bytes()).await;
     (headers, page)
 }

@@ -18,6 +18,7 @@ use futures_util::{StreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use tidemark_client::{Bound, ClientError, Compression, Isolation, KafkaError, ReadError, TopicReaderConfig};
+use tidemark_system::shares::Share;
 use tidemark_table::{
     Export, ExportConfig, ExportError, Format, TableRange, is_pattern, sample, sample_size, topics_matching,
 };
@@ -158,10 +159,15 @@ async fn download(
     Ok((headers, Body::new(StreamBody::new(stream::once(ready(Ok(Frame::data(first)))).chain(rest)))).into_response())
 }
 
-pub(super) async fn take_turn(bridge: &Bridge) -> Result<OwnedSemaphorePermit, Problem> {
+/// The place of a download, and its part among those of the caller's tenant.
+pub(super) type Turn = (OwnedSemaphorePermit, Option<Share>);
+
+pub(super) async fn take_turn(bridge: &Bridge) -> Result<Turn, Problem> {
+    let part = bridge.take_part(&bridge.tenants.downloads, bridge.downloads.available_permits(), "downloads")?;
     let busy =
         || Problem::new(Kind::Overloaded, "too many downloads are running; tidemark.http.downloads.max sets the limit");
-    timeout(TURN_TIMEOUT, bridge.downloads.clone().acquire_owned()).await.ok().and_then(Result::ok).ok_or_else(busy)
+    let turn = timeout(TURN_TIMEOUT, bridge.downloads.clone().acquire_owned()).await.ok().and_then(Result::ok);
+    Ok((turn.ok_or_else(busy)?, part))
 }
 
 fn headers_of(range: &TableRange, topic: &str, (path, media_type): (&str, &'static str)) -> HeaderMap {
@@ -193,7 +199,7 @@ struct Download {
     encoder: StreamEncoder,
     /// The rows that the metrics have.
     rows: u64,
-    _turn: OwnedSemaphorePermit,
+    _turn: Turn,
 }
 
 impl Download {

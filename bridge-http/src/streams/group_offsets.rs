@@ -74,7 +74,7 @@ struct Commit {
 async fn put(State(bridge): State<Bridge>, path: OffsetPath, request: Request) -> Result<Response, Problem> {
     let target = Target::parse(path, &request)?;
     let (parts, body) = request.into_parts();
-    let body = bridge.bodies.take(&parts.headers, body).await?;
+    let body = bridge.bodies().take(&parts.headers, body).await?;
     let Ok(Commit { offset: offset @ 0.. }) = serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?)
     else {
         return Err(Problem::new(Kind::InvalidBody, r#"the body must be {"offset":N}, with a non-negative integer"#));

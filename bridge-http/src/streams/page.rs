@@ -140,7 +140,7 @@ impl<'a> Page<'a> {
         add(&bridge.counters.records_read, self.records as u64);
         add(&bridge.counters.bytes_read, self.body.len() as u64);
         let body = coding::encode(self.params.codec, &mut headers, self.body).await;
-        let body = reservation.hold(&bridge.responses, body)?;
+        let body = reservation.hold(&bridge.responses(), body)?;
         Ok((StatusCode::OK, headers, Body::from(body)).into_response())
     }
 

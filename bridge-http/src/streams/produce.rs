@@ -120,7 +120,7 @@ pub(crate) async fn post(
         must_have_length(headers)?;
     }
     // The body counts against the memory budget until the record is acknowledged.
-    let body = bridge.bodies.take(headers, body).await?;
+    let body = bridge.bodies().take(headers, body).await?;
     let mut input = decode(record, headers, media_type, &body.bytes)?;
     let event = input.event.take().or(event);
     let (stored, expired) = store(&bridge, &topic, input, name_and_sequence(identity, event.as_ref())?).await?;

@@ -109,7 +109,7 @@ struct Posted {
 }
 
 pub(super) async fn posted_cursor(bridge: &Bridge, headers: &HeaderMap, body: Body) -> Result<Option<String>, Problem> {
-    let body = bridge.bodies.take(headers, body).await?;
+    let body = bridge.bodies().take(headers, body).await?;
     let posted = match body.bytes.trim_ascii() {
         [] => Posted::default(),
         _ => serde_json::from_slice(&json_body::text(&body.bytes, Charset::Utf8)?).map_err(|_| {

@@ -12,10 +12,7 @@ use tokio::{sync::oneshot, task::coop::has_budget_remaining, time::sleep};
 
 use super::{Results, Source};
 use crate::{
-    bridge::{
-        Bridge,
-        admission::{Expiry, throttled},
-    },
+    bridge::{Bridge, admission::throttled, expiry::Expiry},
     http::{
         error::{Kind, Problem},
         guard::Exchange,
@@ -41,7 +38,7 @@ pub(crate) async fn run<S: Source>(bridge: Bridge, head: &Parts, source: S) -> R
     let task = Task {
         may_begin_early: head.headers.contains_key(TRANSFER_ENCODING) && !preferences::results_at_end(&head.headers),
         expiry: head.extensions.get().cloned(),
-        results: Results::new(bridge.spool_space.clone(), S::MEDIA_TYPE, handler),
+        results: Results::new(bridge.spool_space.for_tenant(bridge.tenant.clone()), S::MEDIA_TYPE, handler),
         bridge,
         source,
     };

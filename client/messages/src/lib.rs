@@ -4,6 +4,8 @@
 //! messages that a release has offered, and those that the client or the storage needs.
 
 #[doc(hidden)]
+pub mod access;
+#[doc(hidden)]
 pub mod repair;
 #[doc(hidden)]
 pub mod store_upkeep;

@@ -63,16 +63,29 @@ impl Admin {
             return Err(ClientError::Invalid(format!("SCRAM needs 4096 to 16384 iterations, not {iterations}")));
         }
         let salt = secure_random()?.to_vec();
+        let salted = mechanism.salted_password(password.as_bytes(), &salt, iterations);
+        self.set_salted_password(user, mechanism, (salt, iterations), salted).await
+    }
+
+    /// Like [`Self::set_scram_credential`], for a caller that does not have the password itself.
+    #[doc(hidden)]
+    pub async fn set_salted_password(
+        &self,
+        user: &str,
+        mechanism: Mechanism,
+        (salt, iterations): (Vec<u8>, u32),
+        salted: Vec<u8>,
+    ) -> Result<(), ClientError> {
         let upsertion = ScramCredentialUpsertion::default()
             .with_name(text(user))
             .with_mechanism(mechanism.code())
             .with_iterations(iterations.cast_signed())
-            .with_salted_password(mechanism.salted_password(password.as_bytes(), &salt, iterations).into())
+            .with_salted_password(salted.into())
             .with_salt(salt.into());
         self.alter_credential(user, AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])).await
     }
 
-    /// Deletes a user's credential for one mechanism. Open connections last until they must log in again.
+    /// Deletes a user's credential for one mechanism. The connections of a user end with its last one.
     ///
     /// # Errors
     /// There is no such credential, the caller may not alter the cluster, or the request fails.

@@ -46,6 +46,15 @@ impl Login {
         }
     }
 
+    /// Returns the user, unless a token names it.
+    #[doc(hidden)]
+    pub fn user(&self) -> Option<&str> {
+        match self.credentials() {
+            Credentials::Plain { user, .. } | Credentials::Scram { user, .. } => Some(user),
+            Credentials::Bearer { .. } => None,
+        }
+    }
+
     pub(crate) fn credentials(&self) -> &Credentials {
         &self.0
     }

@@ -8,6 +8,10 @@ mod lock;
 #[doc(hidden)]
 pub mod memory;
 mod random;
+#[doc(hidden)]
+pub mod recent_log;
+#[doc(hidden)]
+pub mod shares;
 mod sort;
 mod states;
 

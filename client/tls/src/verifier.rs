@@ -36,6 +36,26 @@ pub struct Verifier {
 }
 
 impl Verifier {
+    /// Returns when the first CA above a certificate expires, in milliseconds since 1970. `chain` begins with that certificate.
+    /// A CA in the truststore takes the place of one in the chain, and a CA that neither has does not count.
+    #[doc(hidden)]
+    pub fn issuers_end_ms(&self, chain: &[CertificateDer<'_>]) -> Option<i64> {
+        const DEPTH_MAX: usize = 8;
+        let parsed = Vec::from_iter(chain.iter().filter_map(|der| Certificate::parse(der)));
+        let mut current = Certificate::parse(chain.first()?)?;
+        let mut ends_s = Vec::new();
+        while current.issuer != current.subject && ends_s.len() < DEPTH_MAX {
+            let sent =
+                || parsed.iter().find(|one| one.subject == current.issuer).and_then(|one| Certificate::parse(one.der));
+            let trusted =
+                self.trust.certificates.issuer_of(&current).or_else(|| self.trust.chain_only.issuer_of(&current));
+            let Some(issuer) = trusted.or_else(sent) else { break };
+            ends_s.push(issuer.x509.validity().not_after.timestamp());
+            current = issuer;
+        }
+        ends_s.into_iter().min().map(|seconds| seconds.saturating_mul(1000))
+    }
+
     /// Uses the signature algorithms of the provider.
     pub fn new(trust: Trust, provider: &CryptoProvider) -> Self {
         Self {

@@ -55,6 +55,8 @@ pub mod slice_footer;
 mod splice;
 pub mod stored_queue;
 pub mod streams;
+#[doc(hidden)]
+pub mod tenancy;
 pub mod tiering;
 pub mod topic_pattern;
 #[doc(hidden)]

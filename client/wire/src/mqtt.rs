@@ -26,6 +26,9 @@ pub const DELETE_SESSION: i8 = 5;
 pub const SITE: i8 = 6;
 /// Gives a core the retained messages of the topic with the name, from behind the MQTT topic in the body.
 pub const RETAINED: i8 = 7;
+/// Gives the new machine of an edge a page of the retained messages that its core has. An empty one ends them.
+#[doc(hidden)]
+pub const INHERIT: i8 = 8;
 
 /// The code of a broker without a port for MQTT, which is Kafka's LISTENER_NOT_FOUND.
 pub const NO_PORT: i16 = 72;

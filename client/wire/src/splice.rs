@@ -1,28 +1,46 @@
 //! Copies bytes between two connections, as the streams that OpenStream begins need it.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
 
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split},
     sync::watch,
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 /// TCP does not show whether a client has left or has only finished sending. A service that hangs would keep the streams
 /// of all who have left, so one direction may be silent only this long after the other has ended.
 const HALF_CLOSED_SILENCE_MAX: Duration = Duration::from_secs(60);
+/// A side that takes no more bytes may have said why. Its last bytes get this time to be passed on.
+const LAST_BYTES_WITHIN: Duration = Duration::from_secs(5);
+/// A reset discards what a socket has not sent yet, so it follows after this time.
+const RESET_AFTER: Duration = Duration::from_millis(250);
 const BUFFER_BYTES: usize = 8 << 10;
 
-/// Returns when both directions have ended. A failure reaches both sides as a reset.
+#[derive(Default)]
+struct Ends {
+    /// Whether a direction has ended in good order.
+    has_ended: watch::Sender<bool>,
+    /// A socket reports a reset only once. If a write has taken that, a read looks like a proper end.
+    is_reset: AtomicBool,
+}
+
+/// Returns when both directions have ended. A failure reaches both sides as a reset, after the bytes before it.
 pub async fn splice(one: impl AsyncRead + AsyncWrite + Send, other: impl AsyncRead + AsyncWrite + Send) {
-    let (mut one, mut other, has_ended) = (split(one), split(other), watch::Sender::new(false));
-    let _ = tokio::try_join!(copy(&mut one.0, &mut other.1, &has_ended), copy(&mut other.0, &mut one.1, &has_ended));
+    let (mut one, mut other, ends) = (split(one), split(other), Ends::default());
+    if tokio::try_join!(copy(&mut one.0, &mut other.1, &ends), copy(&mut other.0, &mut one.1, &ends)).is_err() {
+        sleep(RESET_AFTER).await;
+    }
 }
 
 async fn copy(
     from: &mut (dyn AsyncRead + Send + Unpin),
     to: &mut (dyn AsyncWrite + Send + Unpin),
-    has_ended: &watch::Sender<bool>,
+    Ends { has_ended, is_reset }: &Ends,
 ) -> io::Result<()> {
     let (mut buffer, mut other) = (Vec::with_capacity(BUFFER_BYTES), has_ended.subscribe());
     loop {
@@ -35,13 +53,19 @@ async fn copy(
             read = from.read_buf(&mut buffer) => read?,
             () = silence => return Err(io::ErrorKind::TimedOut.into()),
         };
-        if len == 0 {
-            to.shutdown().await?;
+        let written = match len {
+            0 if is_reset.load(Relaxed) => return Err(io::ErrorKind::ConnectionReset.into()),
+            0 => to.shutdown().await,
+            _ => async { to.write_all(&buffer).await.and(to.flush().await) }.await,
+        };
+        if let Err(error) = written {
+            is_reset.fetch_or(error.kind() != io::ErrorKind::BrokenPipe, Relaxed);
+            drop(timeout(LAST_BYTES_WITHIN, other.wait_for(|has_ended| *has_ended)).await);
+            return Err(error);
+        } else if len == 0 {
             has_ended.send_replace(true);
             return Ok(());
         }
-        to.write_all(&buffer).await?;
-        to.flush().await?;
         buffer.clear();
     }
 }

@@ -92,7 +92,7 @@ impl Wire {
             silence_max: silence_max.unwrap_or(NEVER),
             heartbeat_every: heartbeat_every.unwrap_or(NEVER),
             login_ends: client.expires_ms.map(|ms| instant_of(ms, client.services.cluster.now_ms())),
-            refused: client.device.as_ref().and_then(|device| device.until_refused()),
+            refused: client.until_refused(),
             stream: stream.within(client.services.arriving.clone()),
             out,
             client,

@@ -238,14 +238,16 @@ pub(crate) struct Outlet {
     /// The flags of the receiver's connection.
     pub flags: Arc<Flags>,
     pub filter: Filter,
+    /// The tenant of the receiver's user.
+    pub tenant: Option<Arc<str>>,
     pub inbox: Mutex<Inbox>,
     /// Wakes the source when the inbox has become low or is closed.
     pub drained: Notify,
 }
 
 impl Outlet {
-    pub fn new(flags: Arc<Flags>, filter: Filter) -> Arc<Self> {
-        Arc::new(Self { flags, filter, inbox: Mutex::default(), drained: Notify::new() })
+    pub fn new(flags: Arc<Flags>, filter: Filter, tenant: Option<Arc<str>>) -> Arc<Self> {
+        Arc::new(Self { flags, filter, tenant, inbox: Mutex::default(), drained: Notify::new() })
     }
 
     pub fn push(&self, delivery: Delivery) {

@@ -107,6 +107,10 @@ impl Usage {
     }
 }
 
+fn connections_elsewhere(others: &Others) -> u64 {
+    others.iter().filter_map(|(is_up, row)| row[0].as_u64().filter(|_| *is_up)).sum()
+}
+
 impl Activity {
     pub fn new(registry: Arc<Registry>) -> Arc<Self> {
         let size = registry
@@ -209,9 +213,19 @@ impl Activity {
         })
     }
 
+    /// Returns the MQTT connections of a tenant's devices on all brokers.
+    pub fn connections(&self, tenant: &Arc<Tenant>) -> u64 {
+        let count = std::cell::Cell::new(0);
+        let _ = self.with_usage(tenant, &|usage, others| {
+            count.set(usage.connections + connections_elsewhere(others));
+            Ok(())
+        });
+        count.get()
+    }
+
     pub fn open_connection(self: &Arc<Self>, tenant: &Arc<Tenant>, replaces: bool) -> Result<OpenConnection> {
         self.with_usage(tenant, &|usage, others| {
-            let elsewhere: u64 = others.iter().filter_map(|(is_up, row)| row[0].as_u64().filter(|_| *is_up)).sum();
+            let elsewhere = connections_elsewhere(others);
             let has_room = tenant
                 .limit("resource-limits", "max-connections")
                 .is_none_or(|max| usage.connections + elsewhere < max);

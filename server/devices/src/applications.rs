@@ -19,12 +19,27 @@ impl Devices {
     /// # Errors
     /// The id is invalid, or the registry cannot be read.
     pub async fn topic_for_applications(&self, kind: &str, tenant: &str) -> Result<(String, bool)> {
+        self.topic_at_site(kind, tenant, "").await
+    }
+
+    /// Like [`Self::topic_for_applications`]. The telemetry and the events of a tenant with several edges need a `site`.
+    #[doc(hidden)]
+    pub async fn topic_at_site(&self, kind: &str, tenant: &str, site: &str) -> Result<(String, bool)> {
         names::check_tenant_id(tenant)?;
         if self.registry.tenant(tenant).is_none() {
             self.registry.refresh().await?;
         }
         let (topic, tenant) = (self.config.topics.name(kind, tenant), self.registry.tenant(tenant));
-        let edge = tenant.as_ref().and_then(|tenant| tenant.edge()).filter(|_| [TELEMETRY, EVENT].contains(&kind));
+        let edges = tenant.as_ref().filter(|_| [TELEMETRY, EVENT].contains(&kind)).map(|tenant| tenant.edges());
+        let edge = match (edges.as_deref().unwrap_or_default(), site) {
+            ([_, _, ..], "") => {
+                let rule = format!("the tenant has several edges, so receive from {kind}/TENANT/EDGE for each of them");
+                return Err(Cause::NotFound.because(rule));
+            }
+            (edges, "") => edges.first().copied(),
+            (edges, site) if edges.contains(&site) => Some(site),
+            _ => return Err(Cause::NotFound.because("there is no such tenant at such an edge")),
+        };
         Ok((edge.map(|edge| self.cluster.broker.copy_from_edge(edge, &topic)).unwrap_or(topic), tenant.is_some()))
     }
 

@@ -2,24 +2,17 @@
 
 use std::time::Duration;
 
+use tidemark_client::wire::tenancy::Tenancy;
+pub(crate) use tidemark_client::wire::tenancy::{COMMAND, EVENT, REMOTE_COMMAND, RESPONSE, TELEMETRY, mqtt_topic};
+
 use crate::names;
 
-pub(crate) const TELEMETRY: &str = "telemetry";
-pub(crate) const EVENT: &str = "event";
-pub(crate) const COMMAND: &str = "command";
-pub(crate) const RESPONSE: &str = "command_response";
-/// The commands that an edge gets from its core.
-pub(crate) const REMOTE_COMMAND: &str = "remote_command";
 /// The age of a command must not depend on the clock of its sender. Retention must not end a command's lifetime.
 pub(crate) const COMMAND_SETTINGS: Settings =
     &[("message.timestamp.type", "LogAppendTime"), ("retention.ms", "2678400000"), ("retention.bytes", "-1")];
 pub(crate) const LIFETIME_MAX_MS: i64 = 30 * 86_400_000;
 
 type Settings = &'static [(&'static str, &'static str)];
-
-pub(crate) fn mqtt_topic(tenant: &str) -> String {
-    format!("mqtt.{tenant}")
-}
 
 /// The values of `tidemark.devices.*`.
 #[derive(Debug, Clone)]
@@ -61,6 +54,16 @@ impl TopicTemplate {
         let own = [TELEMETRY, EVENT, RESPONSE, COMMAND]
             .map(|kind| (self.name(kind, tenant), if kind == COMMAND { COMMAND_SETTINGS } else { &[] }));
         own.into_iter().chain(has_plain_mqtt.then(|| (mqtt_topic(tenant), Settings::default()))).collect()
+    }
+
+    /// Returns the beginning of the topics that a tenant has for itself, or nothing if there are none.
+    pub(crate) fn own_prefix(&self) -> String {
+        if self.is_shared { String::new() } else { self.prefix.clone() }
+    }
+
+    /// Returns what is known of a tenant whose row is gone.
+    pub(crate) fn of_deleted(&self, id: &str) -> Tenancy {
+        Tenancy { name: id.to_owned(), device_prefix: self.own_prefix(), ..Tenancy::default() }
     }
 
     pub(crate) fn name(&self, kind: &str, tenant: &str) -> String {

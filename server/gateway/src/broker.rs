@@ -13,6 +13,7 @@ use tidemark_client::{
         Secret,
         health::{HealthSource, Loss},
         queue_admin::QueueReceiver,
+        tenancy::Tenancy,
     },
 };
 use tidemark_jobs::Runner;
@@ -286,10 +287,71 @@ pub trait LocalBroker: Send + Sync {
         false
     }
 
+    /// Begins to follow a login. Call it before the credential is checked.
+    #[doc(hidden)]
+    fn watch_login(&self) -> crate::LoginWatch {
+        Box::new(|_| None)
+    }
+
+    /// Whether the cluster's level allows all that tenants and sites can own.
+    #[doc(hidden)]
+    fn has_ownership(&self) -> bool {
+        false
+    }
+
+    /// Returns the tenant from whose part of the broker's pools a user takes.
+    #[doc(hidden)]
+    fn tenant_of(&self, _user: &str) -> Option<Arc<str>> {
+        None
+    }
+
+    /// Returns a tenant as the metadata has it.
+    #[doc(hidden)]
+    fn tenancy(&self, _tenant: &str) -> Option<Tenancy> {
+        None
+    }
+
+    #[doc(hidden)]
+    fn members_of(&self, _tenant: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the most partitions of a tenant, and its most bytes on one broker.
+    #[doc(hidden)]
+    fn limits_of_tenant(&self, _tenant: &str) -> Option<(i32, i64)> {
+        None
+    }
+
+    /// Returns a user's own quotas for writing and for reading.
+    #[doc(hidden)]
+    fn byte_rates(&self, _user: &str) -> [Option<f64>; 2] {
+        [None; 2]
+    }
+
+    #[doc(hidden)]
+    fn groups_with_settings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    #[doc(hidden)]
+    fn group_setting_keys(&self, _group: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns when the core has last noticed that a new machine has replaced an edge.
+    #[doc(hidden)]
+    fn replaced_ms(&self, _edge: &str) -> Option<i64> {
+        None
+    }
+
     /// Whether the broker has an authorizer. Without one, everybody has every permission.
     fn has_acls(&self) -> bool;
     /// Checks a permission.
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool;
+    #[doc(hidden)]
+    fn may_describe_cluster(&self, actor: &Actor) -> bool {
+        self.may(actor, Permission::AlterCluster)
+    }
     /// Checks a permission, and writes a denial to the audit log.
     fn authorize(&self, actor: &Actor, permission: Permission<'_>) -> bool;
     /// Decides Read or Write by the ACLs on MQTT filters, or returns `None` if none applies. `applies` gets each filter,

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | connections, also over WebSocket | [`Protocol::listen`] |
 //! | a small task for each of them | [`Buffered`], [`Flags`] and [`Timer`] |
-//! | logins | [`log_in`] |
+//! | logins | [`log_in`], or `Protocol::open_login` for a connection that must end with its login |
 //! | appends | [`Access::permit`], then [`LocalCluster::append`] |
 //! | the records of a topic | [`Follower`] |
 //! | the records of a queue | [`Worker`] |
@@ -31,6 +31,7 @@ mod host;
 mod listener;
 mod login;
 mod memory_budget;
+mod open_login;
 mod operator;
 mod pending;
 mod protocol;
@@ -60,6 +61,8 @@ pub use host::{
 pub use listener::{Handshake, Incoming, Port, Visit};
 pub use login::{LoginRefusal, credential, log_in};
 pub use memory_budget::{FREE_BYTES, MemoryBudget, OutOfMemory, Reservation};
+#[doc(hidden)]
+pub use open_login::{LoginEnd, LoginWatch, OpenLogin};
 #[doc(hidden)]
 pub use operator::OperatorWork;
 pub use pending::Pending;

@@ -61,7 +61,8 @@ impl Protocol {
         for Port { incoming, websocket, settings } in ports {
             all.push(incoming.zip(repeat((Arc::new(websocket), settings))).boxed());
         }
-        let [places, surplus] = [connections_max, SURPLUS_MAX].map(|count| Arc::new(Semaphore::new(count)));
+        let places = self.places.get_or_init(|| Arc::new(Semaphore::new(connections_max)));
+        let surplus = Arc::new(Semaphore::new(SURPLUS_MAX));
         while let Some(((address, handshake), (rules, settings))) = all.next().await {
             let place = places.clone().try_acquire_owned().ok().filter(|_| !memory::is_exhausted());
             let (has_place, deadline, serve) = (place.is_some(), Instant::now() + GREETING_WITHIN, serve.clone());

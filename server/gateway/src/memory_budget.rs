@@ -4,10 +4,13 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_system::memory;
+use tidemark_system::{
+    memory,
+    shares::{Share, Shares},
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 /// The default size up to which no reservation is needed.
@@ -29,17 +32,33 @@ pub struct MemoryBudget {
     /// The size up to which no reservation is needed.
     exempt_bytes: usize,
     free: Arc<Semaphore>,
+    shares: Shares,
+    /// The tenant against whose part the reservations count.
+    tenant: Option<Arc<str>>,
 }
 
 /// A part of the budget. It is released when dropped.
 #[derive(Debug, Default)]
-pub struct Reservation(Option<OwnedSemaphorePermit>);
+pub struct Reservation(Option<OwnedSemaphorePermit>, Option<Box<Share>>);
 
 impl MemoryBudget {
     /// Creates a budget in which up to 64 KiB need no reservation.
     pub fn new(bytes: usize) -> Self {
         let bytes = u32::try_from(bytes.min(Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX);
-        Self { bytes, exempt_bytes: FREE_BYTES, free: Arc::new(Semaphore::new(bytes as usize)) }
+        Self {
+            bytes,
+            exempt_bytes: FREE_BYTES,
+            free: Arc::new(Semaphore::new(bytes as usize)),
+            shares: Shares::default(),
+            tenant: None,
+        }
+    }
+
+    /// Returns the same budget for a tenant, which gets only a fair part of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_tenant(&self, tenant: Option<Arc<str>>) -> Self {
+        Self { tenant, ..self.clone() }
     }
 
     /// Changes the size up to which no reservation is needed.
@@ -64,17 +83,31 @@ impl MemoryBudget {
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, OutOfMemory> {
         let bytes = memory::cost(bytes);
         if bytes <= self.exempt_bytes {
-            return Ok(Reservation(None));
+            return Ok(Reservation::default());
         }
         let bytes = u32::try_from(bytes.saturating_mul(COPIES)).unwrap_or(u32::MAX).min(self.bytes);
-        match timeout(WAIT_MAX, Arc::clone(&self.free).acquire_many_owned(bytes)).await {
-            Ok(Ok(permit)) => Ok(Reservation(Some(permit))),
-            _ => Err(OutOfMemory),
-        }
+        let reserving = async {
+            let mut reservation = Reservation::default();
+            while reservation.count(self, bytes as usize).is_err() {
+                sleep(WAIT_MAX / 40).await;
+            }
+            reservation.0 = Some(Arc::clone(&self.free).acquire_many_owned(bytes).await.ok()?);
+            Some(reservation)
+        };
+        timeout(WAIT_MAX, reserving).await.ok().flatten().ok_or(OutOfMemory)
     }
 }
 
 impl Reservation {
+    /// Counts the new size against the part of the budget's tenant.
+    fn count(&mut self, budget: &MemoryBudget, bytes: usize) -> Result<(), OutOfMemory> {
+        if self.1.is_none() && bytes > 0 {
+            self.1 = budget.tenant.clone().map(|tenant| Box::new(budget.shares.empty(tenant)));
+        }
+        let is_fair = self.1.as_mut().is_none_or(|share| share.resize(bytes, budget.free.available_permits()));
+        is_fair.then_some(()).ok_or(OutOfMemory)
+    }
+
     /// Attaches the reservation to `bytes` until the last of them has been sent.
     ///
     /// # Errors
@@ -102,6 +135,8 @@ impl Reservation {
         let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.saturating_mul(COPIES) };
         if let Some(permit) = &mut self.0 {
             drop(permit.split(permit.num_permits().saturating_sub(needed)));
+            let held = permit.num_permits();
+            let _ = self.count(budget, held);
         }
     }
 
@@ -116,13 +151,17 @@ impl Reservation {
         let needed = if bytes <= budget.exempt_bytes { 0 } else { bytes.min(budget.bytes as usize) };
         if held < needed {
             let more = u32::try_from(needed - held).map_err(|_| OutOfMemory)?;
-            let more = Arc::clone(&budget.free).try_acquire_many_owned(more).map_err(|_| OutOfMemory)?;
+            self.count(budget, needed)?;
+            let Ok(more) = Arc::clone(&budget.free).try_acquire_many_owned(more) else {
+                return self.count(budget, held).and(Err(OutOfMemory));
+            };
             match &mut self.0 {
                 Some(permit) => permit.merge(more),
                 None => self.0 = Some(more),
             }
         } else if let Some(permit) = &mut self.0 {
             drop(permit.split(held - needed));
+            self.count(budget, needed)?;
         }
         Ok(())
     }

@@ -1,9 +1,13 @@
 //! A protocol as the gateway knows it: its name, its metrics and its warnings.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
-use tidemark_system::Mutex;
-use tokio::time::Instant;
+use tidemark_system::{Mutex, shares::Shares};
+use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{LocalCluster, Metric};
 
@@ -20,6 +24,9 @@ pub struct Protocol {
     pub closed: Metric,
     /// Counts the offsets that were gone before subscribers had read them.
     pub missed: Metric,
+    /// The free places for connections, and what tenants hold of them.
+    pub(crate) places: OnceLock<Arc<Semaphore>>,
+    pub(crate) tenants: Shares,
     /// The start of the period, and the warnings in it.
     warnings: Mutex<(Instant, u32)>,
 }
@@ -33,7 +40,16 @@ impl Protocol {
         closed: Metric,
         missed: Metric,
     ) -> Self {
-        Self { cluster, name, connections, closed, missed, warnings: Mutex::new((Instant::now(), 0)) }
+        Self {
+            cluster,
+            name,
+            connections,
+            closed,
+            missed,
+            places: OnceLock::new(),
+            tenants: Shares::default(),
+            warnings: Mutex::new((Instant::now(), 0)),
+        }
     }
 
     /// Logs a warning. Clients can cause any number of them, so those beyond a limit get the level `debug`.

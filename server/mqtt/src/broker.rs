@@ -1,10 +1,6 @@
 //! The parts that all connections share, and what happens to a session after its connection: wills and expiry.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt,
@@ -26,7 +22,6 @@ use crate::{
     retained::Retained,
     services::Services,
     session::{Claim, Session, SessionStore, WillState},
-    signal::USER_REMOVED,
     sys::Sys,
 };
 
@@ -51,8 +46,6 @@ pub(crate) struct Broker {
     pub sessions: Arc<SessionStore>,
     pub clients: Arc<Clients>,
     pub sys: Arc<Sys>,
-    /// The users that have logged in with a stored password, as principals.
-    pub users: Mutex<BTreeSet<Arc<str>>>,
     /// When each other broker has last responded.
     responded: Mutex<BTreeMap<i32, Instant>>,
 }
@@ -69,11 +62,9 @@ impl Broker {
             clients,
             retained,
             sessions,
-            users: Mutex::default(),
             responded: Mutex::default(),
             services,
         });
-        broker.services.cluster.spawn(broker.clone().disconnect_removed_users().boxed());
         broker.services.cluster.spawn(broker.clone().close_due_sessions().boxed());
         broker
     }
@@ -204,16 +195,6 @@ impl Broker {
         let responds = self.services.responds(broker, RESPONSE_WAIT).await;
         self.responded.lock().extend(responds.then(|| (broker, Instant::now())));
         responds
-    }
-
-    async fn disconnect_removed_users(self: Arc<Self>) {
-        let broker = &self.services.cluster.broker;
-        let mut metadata = broker.changes();
-        while metadata.changed().await.is_ok() {
-            let is_removed = |principal: &Arc<str>| !broker.has_user(principal.split_once(':').unwrap_or_default().1);
-            let removed: Vec<_> = self.users.lock().extract_if(.., is_removed).collect();
-            removed.iter().for_each(|principal| _ = self.sessions.signal_all(&format!("{principal}\n"), USER_REMOVED));
-        }
     }
 
     async fn close_due_sessions(self: Arc<Self>) {

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_devices::{Adapter, Cause, Client, DeviceError, DeviceService, Devices, LoginAttempt, OpenConnection};
-use tidemark_server_gateway::{Actor, Logins, Unverified, credential, log_in};
+use tidemark_server_gateway::{Actor, LoginEnd, Logins, OpenLogin, Unverified, credential};
 
 use crate::{
     identity::DEVICE,
@@ -30,6 +30,7 @@ pub(crate) struct Login {
     pub actor: Actor,
     /// When a user's credential expires.
     pub expires_ms: Option<i64>,
+    pub ended: Option<LoginEnd>,
     pub device: Option<Box<DeviceLogin>>,
     pub policy: Option<Arc<Policy>>,
     pub password: Option<Arc<PasswordHash>>,
@@ -38,7 +39,7 @@ pub(crate) struct Login {
 
 impl Login {
     pub fn of(actor: Actor) -> Self {
-        Self { actor, expires_ms: None, device: None, policy: None, password: None, tenant_acls: None }
+        Self { actor, expires_ms: None, ended: None, device: None, policy: None, password: None, tenant_acls: None }
     }
 }
 
@@ -71,10 +72,15 @@ fn user_and_password(connect: &Connect) -> (&str, &[u8]) {
     (connect.user.as_deref().unwrap_or_default(), connect.password.as_deref().unwrap_or_default())
 }
 
-pub(crate) async fn log_in_user(logins: &dyn Logins, connect: &Connect, address: IpAddr) -> Result<Login> {
-    let (user, password) = user_and_password(connect);
-    let (actor, expires_ms) = log_in(logins, user, password, address).await?;
-    Ok(Login { expires_ms, ..Login::of(actor) })
+pub(crate) async fn log_in_user(
+    services: &Services,
+    logins: &dyn Logins,
+    connect: &Connect,
+    address: IpAddr,
+) -> Result<Login> {
+    let OpenLogin { actor, expires_ms, ended } =
+        services.protocol.open_login(logins, user_and_password(connect), address).await?;
+    Ok(Login { expires_ms, ended, ..Login::of(actor) })
 }
 
 pub(crate) async fn log_in_device(

@@ -192,7 +192,7 @@ impl Client {
             (None, Some(handshake)) => {
                 log_in_device(&self.devices, &broker.sessions, handshake, &connect, self.visit.address).await?
             }
-            (None, None) => log_in_user(&*logins, &connect, self.visit.address).await?,
+            (None, None) => log_in_user(&broker.services, &*logins, &connect, self.visit.address).await?,
         };
         let _opening = broker.services.opening.read().await;
         if let Some(device) =

@@ -93,7 +93,7 @@ impl RequestContext {
     fn check(&self, check: impl FnOnce(&Permissions<'_>) -> bool) -> bool {
         self.broker.config.authorizer.as_ref().is_none_or(|authorizer| {
             let image = self.broker.controller.image();
-            check(&authorizer.permissions(image.acls(), &self.connection.principal, self.connection.peer))
+            check(&authorizer.permissions_in(&image, &self.connection.principal, self.connection.peer))
         })
     }
 
@@ -107,7 +107,7 @@ impl RequestContext {
         let image = self.broker.controller.image_handle().clone();
         let (principal, address) = (self.connection.principal.clone(), self.connection.peer);
         Some(TopicFilter::new(image.applied(), move |name| {
-            authorizer.permissions(image.load().acls(), &principal, address).allows(
+            authorizer.permissions_in(&image.load(), &principal, address).allows(
                 Operation::Describe,
                 ResourceType::Topic,
                 name,

@@ -48,8 +48,6 @@ const INITIAL_SETTINGS: [&str; 5] = [
 ];
 /// The consumer groups that a reader from the core may join. Kafka's console consumer makes up the second kind.
 const GROUPS_OF_THE_CORE: [&str; 2] = ["core.", "console-consumer-"];
-/// The state topic has a quota of its own, so that an edge can still report that the other one is used up.
-const STATE_BYTES_MAX: u64 = 256 << 20;
 
 /// Whether a user of the core may see a topic of this edge.
 pub(super) fn is_shown_to_core(topic: &str) -> bool {
@@ -200,35 +198,5 @@ impl RequestContext {
             return Err(ResourceError::new(ResponseError::PolicyViolation, why));
         }
         Ok(())
-    }
-
-    /// Checks that an edge or a tenant has not used up its disk quota on this broker. One request can pass the quota.
-    pub(super) fn check_disk_quota(&self, image: &Image, topic: &Topic) -> Result<(), String> {
-        let Some((prefix, namespace)) =
-            image.namespace_of(&topic.name).filter(|(_, own)| own.is_of_tenant || self.is_of_edge())
-        else {
-            return Ok(());
-        };
-        let is_state = |topic: &Topic| !namespace.is_of_tenant && prefix_of_state_topic(&topic.name).is_some();
-        let size = |topic: &Topic| -> u64 {
-            let replicas =
-                (0..topic.partitions.len() as i32).filter_map(|index| self.broker.partitions.get(topic.id, index));
-            replicas.map(|replica| replica.size_bytes()).sum()
-        };
-        let alike = image.topics_under(prefix).filter(|other| is_state(other) == is_state(topic));
-        let (used, name) = (alike.map(|other| size(other)).sum::<u64>(), prefix.trim_end_matches('.'));
-        match is_state(topic) {
-            true if used >= STATE_BYTES_MAX => Err(format!(
-                "topic {} has reached {STATE_BYTES_MAX} bytes, and takes more once it is compacted",
-                topic.name
-            )),
-            false if used >= namespace.bytes_max as u64 => Err(format!(
-                "{owner} {name} has used up its disk quota of {} bytes{}; `tidemark {owner} set {name} --disk SIZE` raises it",
-                namespace.bytes_max,
-                if namespace.is_of_tenant { "" } else { " in the core" },
-                owner = namespace.owner()
-            )),
-            _ => Ok(()),
-        }
     }
 }

@@ -27,6 +27,7 @@ use kafka_protocol::{
     protocol::{Decodable, Message, Request, StrBytes},
 };
 use tidemark_messages::{
+    access::AlterAccessRequest,
     repair::ManageRepairRequest,
     store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
 };
@@ -67,7 +68,7 @@ use super::{
     forwarded::{ControllerRequest, WAIT_DEFAULT_MS},
     handlers::{
         accept_in_transaction, acquire_dead, acquire_records, add_offsets_to_txn, add_partitions_to_txn,
-        add_raft_voter, alter_client_quotas, alter_configs, alter_losses, alter_mirrors, alter_namespace,
+        add_raft_voter, alter_access, alter_client_quotas, alter_configs, alter_losses, alter_mirrors, alter_namespace,
         alter_partition_reassignments, alter_replica_log_dirs, alter_restore, alter_route, alter_share_group_offsets,
         alter_store, alter_user_scram_credentials, api_versions, compare_stamps, conditional_append,
         consumer_group_describe, consumer_group_heartbeat, continue_copy, create_acls, create_partitions,
@@ -386,6 +387,7 @@ pub(super) static APIS: &[Api] = &[
     api!(PeekDead, peek_dead, PeekDeadRequest),
     api!(AcquireDead, acquire_dead, AcquireDeadRequest),
     api!(SurveyQueues, survey_queues, SurveyQueuesRequest),
+    api!(AlterAccess, alter_access, AlterAccessRequest, within | _ | WAIT_DEFAULT_MS),
 ];
 
 impl Api {

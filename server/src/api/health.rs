@@ -78,7 +78,8 @@ impl BrokerServices {
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
         }
         if self.metrics.has_expiring_certificate() {
-            let message = "a certificate has less than 14 days left; `tidemark cert renew` replaces it";
+            let message = "a certificate or its CA has less than 14 days left, and the broker's log says which; `tidemark cert renew` \
+                           replaces a certificate, and `tidemark cert rotate` the CAs";
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
         }
         if image.has_namespaces() && image.topic(CORE_TOPIC).is_some() && !self.config.accepts_edges {

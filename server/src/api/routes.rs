@@ -124,7 +124,7 @@ impl BrokerServices {
         }
         if let Some(authorizer) = &self.config.authorizer {
             let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-            let permissions = authorizer.permissions(image.acls(), &principal, address);
+            let permissions = authorizer.permissions_in(image, &principal, address);
             let mut needed = permissions_of(route);
             if let Some((operation, topic)) =
                 needed.find(|(operation, topic)| !permissions.allows(*operation, ResourceType::Topic, topic))

@@ -6,7 +6,8 @@ use tidemark_wire::own_topics::is_protected;
 
 use super::Principal;
 use crate::metadata::{
-    Acl, AclIndex, AclsByPrincipal, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD,
+    Acl, AclIndex, AclsByPrincipal, CLUSTER_NAME, Image, Operation, PatternType, Permission, ResourceType, Tenants,
+    WILDCARD,
 };
 
 /// As the principal of an ACL, this matches every user.
@@ -26,7 +27,19 @@ pub struct Authorizer {
 impl Authorizer {
     /// The permissions that these ACLs give to one client.
     pub fn permissions<'a>(&'a self, acls: &'a AclIndex, principal: &'a Principal, address: IpAddr) -> Permissions<'a> {
-        Permissions { authorizer: self, acls, principal, address: address.to_canonical() }
+        Permissions { authorizer: self, acls, principal, address: address.to_canonical(), tenants: None }
+    }
+
+    /// The permissions of one client in a cluster, where a disabled tenant also takes them away.
+    #[doc(hidden)]
+    pub fn permissions_in<'a>(
+        &'a self,
+        image: &'a Image,
+        principal: &'a Principal,
+        address: IpAddr,
+    ) -> Permissions<'a> {
+        let tenants = Some(image.tenants()).filter(|tenants| !tenants.is_empty());
+        Permissions { tenants, ..self.permissions(image.acls(), principal, address) }
     }
 }
 
@@ -37,6 +50,7 @@ pub struct Permissions<'a> {
     acls: &'a AclIndex,
     principal: &'a Principal,
     address: IpAddr,
+    tenants: Option<&'a Tenants>,
 }
 
 impl Permissions<'_> {
@@ -44,6 +58,9 @@ impl Permissions<'_> {
     pub fn allows(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
         if self.is_super_user() {
             return true;
+        }
+        if self.is_disabled(resource_type, name) {
+            return false;
         }
         if resource_type == ResourceType::Topic && is_protected(name) {
             // An ACL on `*` must not reveal keys and password hashes.
@@ -60,6 +77,15 @@ impl Permissions<'_> {
             }
         }
         is_allowed || (!is_covered && self.authorizer.allow_if_no_acl)
+    }
+
+    /// A user who has a further tenant keeps that one.
+    fn is_disabled(&self, resource_type: ResourceType, name: &str) -> bool {
+        let user = self.principal.name();
+        self.tenants.is_some_and(|tenants| {
+            let mut disabled = tenants.of_user(user).filter(|tenant| !tenant.tenancy.is_enabled);
+            disabled.any(|tenant| tenant.owns(resource_type, name) || tenants.locks_out(user))
+        })
     }
 
     fn is_super_user(&self) -> bool {

@@ -10,6 +10,7 @@ mod mapping_rules;
 pub mod oauth;
 mod principal;
 pub mod sasl;
+mod standing;
 mod users;
 
 pub use authorizer::{Authorizer, Permissions};
@@ -17,4 +18,6 @@ pub use certificate::Certificate;
 pub use login::{Login, LoginError};
 pub use mapping_rules::MappingRules;
 pub use principal::{LinkRole, Principal};
+#[doc(hidden)]
+pub use standing::{Standing, TENANT_DISABLED};
 pub use users::{Accounts, Users};

@@ -3,6 +3,7 @@
 use std::{fmt, sync::Arc};
 
 const USER_PREFIX: &str = "User:";
+const ANONYMOUS: &str = "ANONYMOUS";
 /// Logins only yield principals of the type `User`, so no client can have this one.
 const BROKER: &str = "Broker:internal";
 
@@ -34,7 +35,7 @@ pub struct Principal(Arc<str>);
 impl Principal {
     /// The principal of a client that neither logged in nor presented a certificate.
     pub fn anonymous() -> Self {
-        Self::user("ANONYMOUS")
+        Self::user(ANONYMOUS)
     }
 
     /// The principal of the user with this name.
@@ -50,6 +51,12 @@ impl Principal {
     /// Whether this is [`Self::broker`].
     pub fn is_broker(&self) -> bool {
         &*self.0 == BROKER
+    }
+
+    /// Whether this is a user that has logged in.
+    #[doc(hidden)]
+    pub fn is_named_user(&self) -> bool {
+        self.0.strip_prefix(USER_PREFIX).is_some_and(|name| name != ANONYMOUS)
     }
 
     /// Reverses [`Self::as_str`]. The text must come from another broker, never from a client.

@@ -34,6 +34,10 @@ pub(super) enum Close {
     /// The client did not re-authenticate in time, or its certificate is no longer valid.
     #[error("the session has expired")]
     SessionExpired,
+    #[error("{0}")]
+    LoginEnded(&'static str),
+    #[error("the tenant {0} has its part of max.connections")]
+    TenantsPart(std::sync::Arc<str>),
     /// `connections.max.idle.ms`.
     #[error("the connection was idle for too long")]
     Idle,
@@ -73,6 +77,8 @@ impl Close {
             Self::ConnectionRate => "connection_rate",
             Self::LoginTimeout => "login_timeout",
             Self::SessionExpired => "session_expired",
+            Self::LoginEnded(_) => "login_ended",
+            Self::TenantsPart(_) => "tenant",
             Self::Idle => "idle",
             Self::SlowFrame => "slow_frame",
             Self::SlowReader => "slow_reader",
@@ -93,6 +99,7 @@ impl Close {
             && !matches!(
                 self,
                 Self::SessionExpired
+                    | Self::LoginEnded(_)
                     | Self::Peer
                     | Self::Idle
                     | Self::Shutdown

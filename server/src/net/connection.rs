@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::{
     sync::watch,
     task::yield_now,
@@ -33,6 +34,7 @@ pub(super) struct Connection {
     reader: FrameReader,
     endpoint: Arc<ClientEndpoint>,
     session: Session,
+    login_ended: Option<BoxFuture<'static, &'static str>>,
     /// A SaslHandshake request that waits until all earlier responses have been sent.
     reauthentication: Option<Bytes>,
     /// Where the bytes go once all responses have been sent, after OpenStream.
@@ -77,7 +79,7 @@ impl Connection {
         channel: Channel,
         shutdown: watch::Receiver<bool>,
     ) -> Self {
-        let Channel { info, stream, reader, session } = channel;
+        let Channel { info, stream, reader, session, ended } = channel;
         let (info, responses, writer) = (Arc::new(info), ResponseQueue::default(), Writer::default());
         Self {
             net,
@@ -87,6 +89,7 @@ impl Connection {
             reader,
             endpoint,
             session,
+            login_ended: ended,
             reauthentication: None,
             relay: None,
             responses,
@@ -110,8 +113,10 @@ impl Connection {
             impaired.await;
             sleep(LAST_RESPONSES_WITHIN).await;
         };
+        let login_ended = OptionFuture::from(self.login_ended.take());
         let close = tokio::select! {
             biased;
+            Some(reason) = login_ended => Close::LoginEnded(reason),
             close = self.serve() => close,
             () = sent_away => Close::Impaired,
         };

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::Instant;
 
 use super::{
@@ -62,11 +63,13 @@ pub(super) struct Channel {
     /// Holds any bytes that the client sent right after its login.
     pub reader: FrameReader,
     pub session: Session,
+    /// It resolves when the user's login has ended, and holds the connection's place in the part of the user's tenant.
+    pub ended: Option<BoxFuture<'static, &'static str>>,
 }
 
 impl Channel {
     pub fn new(info: ConnectionInfo, stream: Stream) -> Self {
-        Self { info, stream, reader: FrameReader::new(), session: Session::default() }
+        Self { info, stream, reader: FrameReader::new(), session: Session::default(), ended: None }
     }
 }
 
@@ -103,6 +106,7 @@ impl ClientEndpoint {
     /// Runs the TLS handshake and the SASL exchange, as far as the listener has them. A SASL login takes precedence
     /// over the certificate. The caller limits the duration.
     pub(super) async fn authenticate(&self, net: &Net, stream: Stream, peer: IpAddr) -> Result<Channel, Close> {
+        let watch = self.authenticator.broker.watch_login();
         let (stream, certificate) = match (&self.security.tls, stream) {
             (None, stream) => (stream, None),
             (Some(tls), Stream::Tcp(socket)) => tls.accept(socket).await.map_err(Close::TlsHandshake)?,
@@ -120,7 +124,14 @@ impl ClientEndpoint {
             let exchange = SaslExchange::new(net, self, &info, &mut channel.stream, &mut channel.reader);
             principal = exchange.authenticate(&mut channel.session).await?;
         }
-        Ok(Channel { info: channel.info.with_principal(principal), ..channel })
+        let mut ended = watch.until_ended(&principal);
+        if let Some(tenant) = self.authenticator.broker.tenant_of(principal.name()) {
+            // This connection already counts as open.
+            let free = (net.limits(peer).await.all + 1).saturating_sub(net.quota.open());
+            let place = net.tenants.take(tenant.clone(), 1, free).ok_or(Close::TenantsPart(tenant))?;
+            ended = ended.map(|ended| ended.inspect(move |_| drop(place)).boxed());
+        }
+        Ok(Channel { info: channel.info.with_principal(principal), ended, ..channel })
     }
 
     /// Verifies the client's certificate again and returns whether the connection may continue. Forcing a reconnect

@@ -83,6 +83,10 @@ pub(super) struct Admission {
 }
 
 impl Quota {
+    pub(super) fn open(&self) -> usize {
+        self.state.lock().open
+    }
+
     pub(super) fn new(config: &NetConfig, budget: &Budget) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use tidemark_system::shares::Shares;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -29,6 +30,8 @@ pub struct Net {
     pub(super) dispatcher: Dispatcher,
     pub(super) budget: Budget,
     pub(super) quota: Arc<Quota>,
+    /// The connections of tenants' users.
+    pub(super) tenants: Shares,
     overrides: Overrides,
     pub(super) log_limit: LogLimit,
     pub(super) metrics: NetMetrics,
@@ -40,6 +43,7 @@ impl Net {
         let budget = Budget::new(config.memory_bytes_max);
         Arc::new(Self {
             quota: Quota::new(&config, &budget),
+            tenants: Shares::default(),
             overrides: Overrides::default(),
             budget,
             log_limit: LogLimit::default(),

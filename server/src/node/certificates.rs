@@ -25,6 +25,8 @@ pub struct CertificateWatch {
     /// The name that a new certificate of the port for brokers must have.
     required_name: Option<PeerName>,
     certificate: Certificate,
+    /// When the first CA above the certificate expires.
+    issuers_end_ms: Option<i64>,
     days_left: Gauge,
     files_usable: Gauge,
     last_warning: Option<i64>,
@@ -40,7 +42,7 @@ impl CertificateWatch {
         let clients = clients.chain(gateways.iter().map(|(name, security)| (name.as_str(), *security)));
         let clients = clients.filter_map(|(name, security)| Some((name, &security.tls.as_ref()?.context, None)));
         let ports = clients.chain(config.peers.iter().map(|tls| ("RAFT", &tls.context, Some(tls.name))));
-        let help = "whole days until the certificate of a listener expires; negative after that";
+        let help = "whole days until the certificate of a listener or a CA above it expires; negative after that";
         let watches = ports.filter_map(|(listener, context, required_name)| {
             let usable_help = "1 unless a changed keystore, truststore or revocation list of a listener is unusable";
             let files_usable =
@@ -51,6 +53,7 @@ impl CertificateWatch {
                 context: context.clone(),
                 required_name,
                 certificate: Certificate::parse(&context.certificate())?,
+                issuers_end_ms: context.issuers_end_ms(),
                 days_left: registry.gauge("tidemark_certificate_expiry_days", help, &[("listener", listener)]),
                 files_usable,
                 last_warning: None,
@@ -91,6 +94,7 @@ impl CertificateWatch {
             self.certificate = new;
         }
         if is_reloaded {
+            (self.issuers_end_ms, self.last_warning) = (self.context.issuers_end_ms(), None);
             tracing::info!(listener, "certificates reloaded");
             self.report_defects(now_ms);
         }
@@ -127,10 +131,20 @@ impl CertificateWatch {
     }
 
     fn report_expiry(&mut self, now_ms: i64) {
-        let (listener, days_left) = (&self.listener, (self.certificate.not_after_ms - now_ms).div_euclid(DAY_MS));
+        let of_issuer = self.issuers_end_ms.filter(|end_ms| *end_ms <= self.certificate.not_after_ms);
+        let days_left = (of_issuer.unwrap_or(self.certificate.not_after_ms) - now_ms).div_euclid(DAY_MS);
+        let listener = &self.listener;
         self.days_left.set(days_left);
         let warning = WARNING_DAYS.into_iter().find(|days| days_left < *days);
         match warning.filter(|_| warning != self.last_warning) {
+            Some(_) if of_issuer.is_some() => {
+                let state = if days_left < 0 { "has expired" } else { "expires soon" };
+                tracing::warn!(
+                    listener,
+                    days_left,
+                    "the CA of the certificate {state}; `tidemark cert rotate` replaces it"
+                );
+            }
             Some(0) => tracing::error!(listener, "the certificate has expired; replace the keystore file"),
             Some(_) => tracing::warn!(listener, days_left, "the certificate expires soon; replace the keystore file"),
             None => {}

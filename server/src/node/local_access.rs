@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 
 use super::Node;
 use crate::{
-    api::{BrokerServices, DeviceRequest, MqttRequest},
+    api::{BrokerServices, DeviceRequest, LoginWatch, MqttRequest},
     auth::Principal,
     config::{OptionalPort, PortKind},
     metadata::{Operation, ResourceType},
@@ -61,7 +61,7 @@ impl LocalAccess {
         self.0.config.authorizer.as_ref().is_none_or(|authorizer| {
             let image = self.0.controller.image();
             Principal::parse(principal).is_some_and(|principal| {
-                authorizer.permissions(image.acls(), &principal, address).allows(operation, resource, name)
+                authorizer.permissions_in(&image, &principal, address).allows(operation, resource, name)
             })
         })
     }
@@ -76,9 +76,17 @@ impl LocalAccess {
         applies: &dyn Fn(&str, bool) -> bool,
     ) -> Option<bool> {
         let (authorizer, image) = (self.0.config.authorizer.as_ref()?, self.0.controller.image());
-        authorizer
-            .permissions(image.acls(), &Principal::parse(principal)?, address)
-            .by_filters(operation, topic, applies)
+        authorizer.permissions_in(&image, &Principal::parse(principal)?, address).by_filters(operation, topic, applies)
+    }
+
+    #[doc(hidden)]
+    pub fn watch_login(&self) -> LoginWatch {
+        self.0.watch_login()
+    }
+
+    #[doc(hidden)]
+    pub fn tenant_of(&self, user: &str) -> Option<Arc<str>> {
+        self.0.tenant_of(user)
     }
 
     /// Returns how often a queue delivers a record.

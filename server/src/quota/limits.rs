@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use tidemark_wire::tenancy::PAYER_PREFIX;
+
 use crate::metadata::{EntityType, Image, QuotaEntity};
 
 /// The quantity that a quota limits.
@@ -55,6 +57,13 @@ impl Quota {
     }
 }
 
+/// The members of a tenant share its quotas, unless an operator has given one its own. Otherwise further users would multiply them.
+fn payer_of(image: &Image, user: &str) -> Option<String> {
+    let tenant = image.tenants().with_prefix_of(user).filter(|_| image.tenants().is_member(user))?;
+    let own = QuotaEntity::from([(EntityType::User, Some(user.to_owned()))]);
+    (!image.quota_entries().contains_key(&own)).then(|| format!("{PAYER_PREFIX}{}", tenant.name))
+}
+
 /// All quotas of one user and client id, most specific first.
 #[derive(Debug, Clone, Default)]
 pub struct ClientQuotas(Vec<Quota>);
@@ -66,6 +75,8 @@ impl ClientQuotas {
         if image.quota_entries().is_empty() {
             return Self(quotas);
         }
+        let payer = payer_of(image, user);
+        let user = payer.as_deref().unwrap_or(user);
         // Each part of an entity has the client's own name, is the default, or is absent.
         let variants = |part, name: &str| [Some((part, Some(name.to_owned()))), Some((part, None)), None];
         for user_part in variants(EntityType::User, user) {

@@ -3,6 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::response::Response;
+use futures_util::{
+    FutureExt,
+    future::{pending, select},
+};
+use tidemark_server_gateway::LoginEnd;
 use tidemark_system::Mutex;
 use tokio::{
     sync::{
@@ -103,8 +108,12 @@ impl Instances {
                 "there are too many consumer instances; delete unused ones, or raise tidemark.http.consumers.max",
             ));
         }
+        let free = bridge.config.consumers_max - registry.handles.len();
+        let part = bridge.take_part(&bridge.tenants.consumers, free, "consumer instances")?;
+        let login_ended = bridge.broker.as_ref().and_then(|broker| broker.watch_login()(&key.principal));
         let (queue, jobs) = mpsc::channel(QUEUE_LENGTH);
-        registry.tasks.spawn(run(key.clone(), Instance::new(bridge.clone(), settings), jobs));
+        let running = run(key.clone(), Instance::new(bridge.clone(), settings), jobs, login_ended);
+        registry.tasks.spawn(running.map(move |()| drop(part)));
         registry.handles.insert(key, InstanceHandle { queue, interrupt: watch::Sender::new(()) });
         Ok(())
     }
@@ -141,10 +150,12 @@ impl InstanceHandle {
     }
 }
 
-async fn run(key: InstanceKey, mut instance: Instance, mut jobs: mpsc::Receiver<Job>) {
+async fn run(key: InstanceKey, mut instance: Instance, mut jobs: mpsc::Receiver<Job>, login_ended: Option<LoginEnd>) {
     let timeout = instance.bridge.config.consumer_timeout;
     let probe = instance.bridge.probe.as_ref();
-    let mut given_up = probe.map_or_else(|| Box::pin(std::future::pending()) as _, |probe| probe.until_given_up());
+    let given_up = probe.map_or_else(|| pending().boxed(), |probe| probe.until_given_up());
+    // The instance has fetched records, which the next user with this name must not get.
+    let mut given_up = select(given_up, login_ended.unwrap_or_else(|| pending().boxed())).map(drop);
     while !instance.is_deleted {
         let job = tokio::select! {
             biased;

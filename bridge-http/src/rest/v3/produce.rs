@@ -61,7 +61,7 @@ async fn produce(mut call: Call) -> Result<Response, RestError> {
         let stream = RecordStream::new(destination, Some(body), &[]);
         return Ok(upload::run(call.bridge, &call.head, stream).await);
     }
-    let body = call.bridge.bodies.take(headers, body).await?;
+    let body = call.bridge.bodies().take(headers, body).await?;
     let Some(record) = only_record(&body.bytes) else {
         let stream = RecordStream::new(destination, None, &body.bytes);
         drop(body);

@@ -51,7 +51,7 @@ impl Source for RecordStream {
     async fn read(&mut self) -> Result<Option<Vec<Bytes>>, RestError> {
         let bridge = &self.destination.writer.bridge;
         loop {
-            self.memory.resize(&bridge.bodies.budget, self.splitter.buffered_bytes())?;
+            self.memory.resize(&bridge.bodies().budget, self.splitter.buffered_bytes())?;
             if let Some(first) = self.splitter.next_object()? {
                 self.has_records = true;
                 // The splitter repeats an error in the next call.

@@ -164,7 +164,7 @@ impl Reader {
 
     fn has_room(&self) -> bool {
         self.chunk_bytes < self.chunk_bytes_max
-            && (self.chunk_bytes < CHUNK_BYTES || !self.bridge.bodies.budget.is_scarce())
+            && (self.chunk_bytes < CHUNK_BYTES || !self.bridge.bodies().budget.is_scarce())
     }
 
     /// Fills the next chunk as far as the budget allows.
@@ -176,7 +176,7 @@ impl Reader {
 
     fn reserve(&mut self) -> Result<(), Problem> {
         let buffers = self.decompressor.memory_bytes() + self.items.buffered_bytes();
-        Ok(self.memory.resize(&self.bridge.bodies.budget, buffers + self.chunk_bytes + self.writing_bytes)?)
+        Ok(self.memory.resize(&self.bridge.bodies().budget, buffers + self.chunk_bytes + self.writing_bytes)?)
     }
 
     async fn advance(&mut self) {

@@ -23,7 +23,8 @@ pub(super) struct Browser {
 
 impl Browser {
     pub fn begin(services: &Arc<Services>, queue: Queue, outlet: Arc<Outlet>) -> Result<Self> {
-        let (has_seen_all, reader, own) = (Arc::<AtomicBool>::default(), services.own_reader()?, services.clone());
+        let (has_seen_all, reader, own) =
+            (Arc::<AtomicBool>::default(), services.own_reader(&outlet)?, services.clone());
         let flag = has_seen_all.clone();
         let task = services.cluster.spawn(Box::pin(async move {
             browse(&own, queue, &outlet, &flag).await.unwrap_or_else(|fault| outlet.fail(fault));

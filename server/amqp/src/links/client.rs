@@ -2,19 +2,21 @@
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
-use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::wire::own_topics::{is_protected, is_reserved};
-use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Flags, Logins, Permission, digest, log_in};
+use tidemark_server_gateway::{ANONYMOUS, Access, Actor, Flags, LoginEnd, Logins, OpenLogin, Permission, digest};
+use tidemark_system::Mutex;
 use tokio::sync::oneshot;
 
 use super::{Device, Services};
-use crate::fault::{DENIED, INVALID, NOT_ALLOWED, Result, UNAVAILABLE};
+use crate::fault::{DENIED, Fault, INVALID, NOT_ALLOWED, Result, UNAVAILABLE};
 
 const ID_BYTES_MAX: usize = 1024;
 
 pub(crate) struct Login {
     pub actor: Actor,
     pub(super) expires_ms: Option<i64>,
+    pub(super) ended: Option<LoginEnd>,
     /// Whether the port checks who its clients are.
     pub(super) is_checked: bool,
     pub(super) device: Option<Box<Device>>,
@@ -31,8 +33,9 @@ impl Login {
         if let Some(handshake) = logins.unverified() {
             return Device::log_in(services, handshake, (user, password), address).await;
         }
-        let (actor, expires_ms) = log_in(logins, user, password, address).await?;
-        Ok(Self { actor, expires_ms, is_checked: logins.checks_credentials(), device: None })
+        let OpenLogin { actor, expires_ms, ended } =
+            services.protocol.open_login(logins, (user, password), address).await?;
+        Ok(Self { actor, expires_ms, ended, is_checked: logins.checks_credentials(), device: None })
     }
 }
 
@@ -45,15 +48,15 @@ pub(crate) struct Client {
     pub origin: u64,
     pub expires_ms: Option<i64>,
     pub(super) is_checked: bool,
-    /// Whether the metadata had a password for it at the login.
-    had_password: bool,
+    /// The connection takes this.
+    login_ended: Mutex<Option<LoginEnd>>,
     pub device: Option<Box<Device>>,
 }
 
 impl Client {
     pub fn new(
         services: &Arc<Services>,
-        Login { actor, expires_ms, is_checked, device }: Login,
+        Login { actor, expires_ms, ended, is_checked, device }: Login,
         id: &str,
     ) -> Result<Arc<Self>> {
         let (cluster, flags) = (&services.cluster, Arc::<Flags>::default());
@@ -68,7 +71,7 @@ impl Client {
         };
         services.clients.lock().insert(Arc::as_ptr(&flags).addr(), flags.clone());
         Ok(Arc::new(Self {
-            had_password: device.is_none() && cluster.broker.has_user(actor.user()),
+            login_ended: Mutex::new(ended),
             access: Access::new(cluster.clone(), actor, id.to_owned()),
             services: services.clone(),
             flags,
@@ -83,10 +86,16 @@ impl Client {
         (&*self.access.actor.principal != ANONYMOUS).then(|| self.access.actor.user())
     }
 
+    /// Returns what resolves when the login of the user or the device has ended.
+    pub fn until_refused(&self) -> Option<BoxFuture<'static, Fault>> {
+        match &self.device {
+            Some(device) => device.until_refused(),
+            None => Some(self.login_ended.lock().take()?.map(|reason| DENIED.because(reason)).boxed()),
+        }
+    }
+
     pub fn check_login(&self) -> Result {
         let cluster = &self.services.cluster;
-        DENIED
-            .unless(!self.had_password || cluster.broker.has_user(self.access.actor.user()), "the user was removed")?;
         DENIED
             .unless(self.expires_ms.is_none_or(|ms| cluster.now_ms() < ms), "the token or the certificate has expired")
     }

@@ -76,6 +76,7 @@ impl Device {
         Ok(Login {
             actor: Actor { principal: format!("Device:{name}").into(), address },
             expires_ms: None,
+            ended: None,
             is_checked: true,
             device,
         })

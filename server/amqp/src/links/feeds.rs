@@ -11,10 +11,7 @@ use tidemark_client::{Isolation, Position, admin::OffsetSpec};
 use tidemark_query::position::Position as Start;
 use tidemark_server_gateway::{Follower, GuardedRecord};
 use tidemark_system::{Mutex, memory};
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use super::{Services, services::Task};
 use crate::{
@@ -42,7 +39,7 @@ struct Feed {
     source: Stored,
     is_hono: bool,
     /// A feed with a permit has one subscriber.
-    own: Option<OwnedSemaphorePermit>,
+    own: Option<super::services::OwnReader>,
     positions: Mutex<Positions>,
     subscribers: Mutex<Vec<Weak<Subscriber>>>,
 }
@@ -112,7 +109,7 @@ impl Subscriber {
         let shared = feeds.get(&key).and_then(Weak::upgrade);
         let is_late = is_new && shared.is_some();
         let is_shared = source.from.is_none() && source.partition.is_none() && !is_late;
-        let own = (!is_shared).then(|| services.own_reader()).transpose()?;
+        let own = (!is_shared).then(|| services.own_reader(&outlet)).transpose()?;
         if let Some(running) = shared.filter(|_| is_shared) {
             let feed = running.feed.clone();
             ahead.retain(|index, start| feed.positions.lock().get(index).is_none_or(|now| is_before(now, start)));
@@ -272,7 +269,7 @@ impl Feed {
             services: self.services.clone(),
             source: self.source.clone(),
             is_hono: self.is_hono,
-            own: Some(self.services.own_reader()?),
+            own: Some(self.services.own_reader(&subscriber.outlet)?),
             positions: Mutex::new(self.positions.lock().clone()),
             subscribers: Mutex::new(vec![Arc::downgrade(subscriber)]),
         };

@@ -99,7 +99,8 @@ impl Trial {
         let broker = FakeBroker::new();
         TOPICS.iter().for_each(|topic| broker.create(topic));
         let services = services(&broker).await;
-        let login = Login { actor: FakeBroker::user("app"), expires_ms: None, is_checked: false, device: None };
+        let login =
+            Login { actor: FakeBroker::user("app"), expires_ms: None, ended: None, is_checked: false, device: None };
         let client = Client::new(&services, login, "app").unwrap();
         let nodes = [false, true].map(|is_topic| services.router.create_node(client.flags.clone(), is_topic));
         let addresses = TOPICS.into_iter().chain(nodes.iter().map(|node| &*node.address)).map(str::to_owned).collect();

@@ -63,11 +63,10 @@ impl Receiver {
             Address::Hono(kind, tenant, rest) => {
                 let rule =
                     "applications receive from telemetry/TENANT, event/TENANT and command_response/TENANT/REPLY-ID";
-                NOT_FOUND.unless(*kind != "command" && rest.is_empty() != (*kind == "command_response"), rule)?;
-                filter.hono = Some(Box::new(Scope {
-                    tenant: tenant.clone(),
-                    reply_id: Some(rest.clone()).filter(|id| !id.is_empty()),
-                }));
+                let is_response = *kind == "command_response";
+                NOT_FOUND.unless(*kind != "command" && !(is_response && rest.is_empty()), rule)?;
+                filter.hono =
+                    Some(Box::new(Scope { tenant: tenant.clone(), reply_id: is_response.then(|| rest.clone()) }));
             }
             Address::Stored(stored) => {
                 stored.from = stored.from.or(wish.from);
@@ -85,7 +84,7 @@ impl Receiver {
             Address::Stored(stored) if stored.has_wildcards() => receiver.open_matching(stored, &wish).await?,
             Address::Stored(stored) => receiver.open_stored(stored, &wish).await?,
             Address::Routed(address) => receiver.open_routed(address, &wish)?,
-            Address::Hono(kind, tenant, _) => receiver.open_hono(kind, &tenant, &wish).await?,
+            Address::Hono(kind, tenant, rest) => receiver.open_hono(kind, (&tenant, &rest), &wish).await?,
         };
         Ok(receiver)
     }
@@ -218,9 +217,10 @@ impl Receiver {
     }
 
     /// Events are a queue. The others follow their topic, unless receivers of telemetry share a name.
-    async fn open_hono(&mut self, kind: &str, tenant: &str, wish: &Wish) -> Result<Source> {
+    async fn open_hono(&mut self, kind: &str, (tenant, rest): (&str, &str), wish: &Wish) -> Result<Source> {
         let services = self.client.services.clone();
-        let (topic, exists) = services.hono_topic(kind, tenant).await?;
+        let (topic, exists) =
+            services.hono_topic(kind, (tenant, if kind == "command_response" { "" } else { rest })).await?;
         let name =
             wish.hono_name.as_deref().filter(|_| kind != "command_response").or((kind == "event").then_some("amqp"));
         // All tenants may share one topic.

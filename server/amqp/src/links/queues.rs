@@ -13,7 +13,7 @@ use tidemark_client::{
 };
 use tidemark_server_gateway::{Consumers, Ending, GuardedRecord, Lease, LocalCluster, Orders, Worker};
 use tidemark_system::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 
 use super::Client;
 use crate::{
@@ -41,7 +41,7 @@ pub(super) struct QueueWorker {
     pub queue: Queue,
     pub orders: Orders,
     members: watch::Sender<Vec<Member>>,
-    _reader: Option<OwnedSemaphorePermit>,
+    _reader: Option<super::services::OwnReader>,
 }
 
 struct Receivers {
@@ -125,7 +125,7 @@ impl QueueWorker {
             return Ok(known);
         }
         let (_reader, (members, followed)) =
-            (is_selective.then(|| services.own_reader()).transpose()?, watch::channel(vec![member]));
+            (is_selective.then(|| services.own_reader(&outlet)).transpose()?, watch::channel(vec![member]));
         let unwanted = if is_selective { Ending::Returned } else { Ending::Skipped };
         let receivers =
             Receivers { cluster: services.cluster.clone(), group: key.0.clone(), filter: filter.clone(), unwanted };

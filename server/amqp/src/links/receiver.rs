@@ -37,7 +37,11 @@ pub(crate) struct Receiver {
 impl Receiver {
     pub(super) fn new(client: Arc<Client>, filter: Filter) -> Self {
         Self {
-            outlet: Outlet::new(client.flags.clone(), filter),
+            outlet: Outlet::new(
+                client.flags.clone(),
+                filter,
+                client.services.cluster.broker.tenant_of(client.access.actor.user()),
+            ),
             client,
             source: Source::Outlet,
             subscription: None,

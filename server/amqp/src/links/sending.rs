@@ -78,7 +78,7 @@ impl Client {
                     *kind == "command",
                     "applications send to command/TENANT, and devices use the port of --device-amqp",
                 )?;
-                let (topic, exists) = Box::pin(self.services.hono_topic(kind, tenant)).await?;
+                let (topic, exists) = Box::pin(self.services.hono_topic(kind, (tenant, ""))).await?;
                 self.authorize(Permission::Write(&topic))?;
                 NOT_FOUND.unless(exists, "there is no such tenant")
             }

@@ -14,6 +14,7 @@ use tidemark_client::{
 };
 use tidemark_devices::DeviceService;
 use tidemark_server_gateway::{Arrivals, Flags, LocalCluster, MemoryBudget, Metric, Protocol};
+use tidemark_system::shares::{Share, Shares};
 use tidemark_system::{
     Mutex,
     memory::{self, Pool},
@@ -32,6 +33,9 @@ use crate::{
     fault::{LIMIT, NOT_FOUND, Result},
     router::Router,
 };
+
+/// The place of a receiver that reads the log for itself.
+pub(super) type OwnReader = (OwnedSemaphorePermit, Option<Share>);
 
 /// The flag that says that users or permissions may have changed.
 pub(crate) const RECHECK: u8 = 2;
@@ -74,6 +78,7 @@ pub(crate) struct Services {
     /// Count the messages that went to one of several queues.
     pub(super) turns: [AtomicUsize; 32],
     own_readers: Arc<Semaphore>,
+    readers_of_tenants: Shares,
     pub accepted: Metric,
     pub refused: Metric,
     pub(super) delivered: Metric,
@@ -118,6 +123,7 @@ impl Services {
             arriving: Arrivals::new(memory::share(Pool::Messages), 128 << 10),
             uncommitted: MemoryBudget::new(memory::share(Pool::Messages)).exempting(4 << 10),
             producers: Producers::new(),
+            readers_of_tenants: Shares::default(),
             own_readers: Arc::new(Semaphore::new(OWN_READERS_MAX)),
             accepted: metric(
                 "tidemark_amqp_messages_accepted_total",
@@ -147,18 +153,26 @@ impl Services {
         self.protocol.warn(message);
     }
 
-    pub(super) fn own_reader(&self) -> Result<OwnedSemaphorePermit> {
+    pub(super) fn own_reader(&self, outlet: &crate::outlet::Outlet) -> Result<OwnReader> {
+        let take = |tenant: Arc<str>| {
+            let cause =
+                format!("the tenant {tenant} has its part of the replays, browsers, selectors and slow subscribers");
+            self.readers_of_tenants
+                .take(tenant, 1, self.own_readers.available_permits())
+                .ok_or_else(|| LIMIT.because(cause))
+        };
+        let part = outlet.tenant.clone().map(take).transpose()?;
         let cause =
             "the broker serves 1,000 replays, browsers, selectors on queues and slow subscribers, which is its limit";
-        self.own_readers.clone().try_acquire_owned().map_err(|_| LIMIT.because(cause))
+        Ok((self.own_readers.clone().try_acquire_owned().map_err(|_| LIMIT.because(cause))?, part))
     }
 
     /// Returns the topic behind one of Hono's addresses, and whether its tenant exists.
-    pub(super) async fn hono_topic(&self, kind: &str, tenant: &str) -> Result<(String, bool)> {
+    pub(super) async fn hono_topic(&self, kind: &str, (tenant, site): (&str, &str)) -> Result<(String, bool)> {
         let hint = "the cluster has no tenants, and this is one of Hono's addresses; --amqp-map can give it a topic";
         NOT_FOUND
             .unless([DEVICES, CORE_DEVICES].iter().any(|own| self.cluster.broker.topic(own.name).is_some()), hint)?;
-        Ok(self.devices.devices().await?.topic_for_applications(kind, tenant).await?)
+        Ok(self.devices.devices().await?.topic_at_site(kind, tenant, site).await?)
     }
 
     /// Returns whether there is any client.

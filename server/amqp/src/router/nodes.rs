@@ -94,7 +94,8 @@ impl Router {
             name
         });
         let address: Arc<str> = format!("{own}/{}", random()).into();
-        let node = Node { store: Outlet::new(flags, Filter::default()), subscribers: is_topic.then(Mutex::default) };
+        let node =
+            Node { store: Outlet::new(flags, Filter::default(), None), subscribers: is_topic.then(Mutex::default) };
         table.nodes.insert(address.clone(), node.into());
         OwnNode { router: self.clone(), address }
     }

@@ -89,7 +89,7 @@ fn check_owner_config(
     match (owner, known) {
         (ConfigOwner::Group(_), None) => Err(InvalidConfig(format!("Unknown group config name: {key}"))),
         (ConfigOwner::Group(_), Some(known)) => {
-            checked(known).and_then(|()| check_share_value(key, value, broker)).map_err(InvalidConfig)
+            checked(known).and_then(|()| check_share_value(owner.name(), key, value, broker)).map_err(InvalidConfig)
         }
         (ConfigOwner::ClientMetrics(_), None) => {
             Err(InvalidRequest(format!("Unknown client metrics configuration: {key}")))

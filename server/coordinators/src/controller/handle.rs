@@ -17,12 +17,18 @@ struct Shared {
     image: ArcSwap<Image>,
     /// The offset after the last record in the image. It is updated after the image.
     applied: watch::Sender<i64>,
+    /// Every connection of a user follows this, so only changes of users and tenants are announced on it.
+    users: watch::Sender<()>,
 }
 
 impl ImageHandle {
     /// Creates a handle to an image that contains all records below `applied`.
     pub fn new(image: Image, applied: i64) -> Self {
-        Self(Arc::new(Shared { image: ArcSwap::from_pointee(image), applied: watch::Sender::new(applied) }))
+        Self(Arc::new(Shared {
+            image: ArcSwap::from_pointee(image),
+            applied: watch::Sender::new(applied),
+            users: watch::Sender::new(()),
+        }))
     }
 
     /// Returns the current image.
@@ -50,6 +56,12 @@ impl ImageHandle {
     /// Subscribes to the applied offset.
     pub fn follow(&self) -> watch::Receiver<i64> {
         self.0.applied.subscribe()
+    }
+
+    /// Subscribes to the changes of users and tenants.
+    #[doc(hidden)]
+    pub fn follow_users(&self) -> watch::Receiver<()> {
+        self.0.users.subscribe()
     }
 }
 
@@ -103,6 +115,9 @@ impl Publisher {
         let (old, new) = (self.handle.load(), Arc::new(image));
         self.handle.0.image.store(new.clone());
         self.listener.image_changed(&old, &new);
+        if !new.has_users_of(&old) {
+            self.handle.0.users.send_replace(());
+        }
         self.handle.0.applied.send_replace(next_offset);
     }
 }

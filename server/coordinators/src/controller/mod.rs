@@ -46,6 +46,7 @@ mod security;
 mod serve;
 mod sessions;
 mod snapshot;
+mod tenants;
 mod topic_restore;
 mod topics;
 mod transfers;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tidemark_wire::{
     copy_history::{STATE_TOPIC, prefix_of_state_topic},
+    devices::CORE_REGISTRY_TOPIC,
     edge::{CORE_TOPIC, DOWN_PREFIX, DOWN_TO_ALL_PREFIX, EDGE_TOPIC, is_label},
 };
 
@@ -38,6 +39,7 @@ impl Controller {
         let _guard = self.lock_changes().await?;
         let (image, prefix) = (self.image.load(), format!("{name}."));
         let current = image.namespace(name);
+        let devices = format!("{DOWN_PREFIX}{prefix}{CORE_REGISTRY_TOPIC}");
         if !is_label(name) {
             let rule = "A name has up to 63 small letters, digits and hyphens, such as plant-7.";
             return Err(InvalidRequest(rule.to_owned()));
@@ -53,6 +55,11 @@ impl Controller {
                 "The prefix {prefix} is in use by topic {}. Choose another name, or add --adopt to give these topics to the {}.",
                 topic.name,
                 wanted.owner()
+            )));
+        } else if !wanted.is_of_tenant && current.is_none() && !adopts && image.topic(&devices).is_some() {
+            return Err(PolicyViolation(format!(
+                "An earlier edge named {name} had tenants, whose devices and commands this one would get. Choose another name, or \
+                 add --adopt."
             )));
         }
         let mut namespace = Namespace { is_of_tenant: wanted.is_of_tenant, ..current.unwrap_or_default() };
@@ -95,7 +102,7 @@ impl Controller {
 pub(super) fn check_namespace(image: &Image, topic: &str, more: usize) -> Result<(), ControllerError> {
     let Some((prefix, namespace @ Namespace { partitions_max, .. })) = image.namespace_of(topic) else { return Ok(()) };
     let counts = |name: &str| namespace.is_of_tenant || prefix_of_state_topic(name) != Some(prefix);
-    let counted = image.topics_under(prefix).filter(|topic| counts(&topic.name));
+    let counted = image.topics_of_namespace(prefix).filter(|topic| counts(&topic.name));
     let total = more + counted.map(|topic| topic.partitions.len()).sum::<usize>();
     if counts(topic) && total > partitions_max as usize {
         let (name, owner) = (prefix.trim_end_matches('.'), namespace.owner());

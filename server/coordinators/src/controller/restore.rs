@@ -57,6 +57,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         )
         | Record::ClientQuota { .. }
         | Record::Route { .. }
+        | Record::Tenant(_)
         | Record::Namespace { .. } => Moment::End,
         // The restore plans these anew.
         Record::CreateTopic { .. }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use tidemark_system::shares::is_fair;
 use tidemark_wire::own_topics::{ROUTE_STATE, is_reserved};
 
 use super::{
@@ -16,6 +17,8 @@ use crate::metadata::{Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Ro
 const ROUTES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 100;
 const TEXT_BYTES_MAX: usize = 4096;
+/// Routes stay for years, so the first tenant does not get the half that it gets of other pools.
+const TENANTS_ROUTES_MAX: usize = 32;
 /// The size of all further clauses together, among which is a `.proto` file.
 const OPTIONS_BYTES_MAX: usize = 32_000;
 
@@ -91,9 +94,22 @@ fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError
     } else if image.routes().len() >= ROUTES_MAX {
         return Err(PolicyViolation(format!("The cluster has {ROUTES_MAX} routes, which is the limit.")));
     } else {
-        return Ok(());
+        return check_part_of_tenant(image, route);
     };
     Err(InvalidRequest(refusal))
+}
+
+fn check_part_of_tenant(image: &Image, route: &Route) -> Result<(), ControllerError> {
+    let tenant_of =
+        |route: &Route| image.tenants().of_user(route.principal.strip_prefix("User:")?).next().map(|own| &own.name);
+    let Some(tenant) = tenant_of(route) else { return Ok(()) };
+    let own = image.routes().values().filter(|other| tenant_of(other) == Some(tenant)).count();
+    if own < TENANTS_ROUTES_MAX && is_fair(own, 1, ROUTES_MAX - image.routes().len()) {
+        return Ok(());
+    }
+    Err(PolicyViolation(format!(
+        "The tenant {tenant} has {own} routes, which is its part of the cluster's {ROUTES_MAX}. Remove one first."
+    )))
 }
 
 /// Returns the topics through which routes carry records from one topic to another, with both ends.

@@ -1,16 +1,16 @@
 //! Commits changes of ACLs and SCRAM credentials. All changes of one request form one batch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemark_wire::scram::{Credential, Mechanism};
 
-use super::{controller::Controller, error::ControllerError};
-use crate::metadata::{Acl, AclFilter, MetadataRecord, SecurityRecord};
+use super::{controller::Controller, error::ControllerError, tenants};
+use crate::metadata::{Acl, AclFilter, Image, MetadataRecord, SecurityRecord};
 
 /// The most changes in one request, as in Kafka.
 const CHANGES_MAX: usize = 10_000;
 /// The most ACLs, and the most users, in one cluster.
-const ENTRIES_MAX: usize = 100_000;
+pub(super) const ENTRIES_MAX: usize = 100_000;
 
 /// A change of one user's credential for one mechanism.
 #[derive(Debug, Clone)]
@@ -34,7 +34,8 @@ impl Controller {
         let image = self.image.load();
         acls.retain(|acl| !image.acls().contains(acl));
         check_total(image.acls().iter().len() + acls.len(), "ACLs")?;
-        self.commit_security(acls.iter().cloned().map(SecurityRecord::CreateAcl).collect()).await?;
+        tenants::check_acls_of_members(&image, &acls)?;
+        self.commit_security(acls.iter().cloned().map(SecurityRecord::CreateAcl).collect(), Vec::new()).await?;
         Ok(acls)
     }
 
@@ -43,17 +44,29 @@ impl Controller {
     /// # Errors
     /// The filters match too many ACLs, or the change was not committed.
     pub async fn delete_acls(&self, filters: &[AclFilter]) -> Result<Vec<Vec<Acl>>, ControllerError> {
+        self.delete_acls_among(filters, &|_, _| true).await
+    }
+
+    /// Like [`Self::delete_acls`], for a client that may delete only some ACLs.
+    #[doc(hidden)]
+    pub async fn delete_acls_among(
+        &self,
+        filters: &[AclFilter],
+        may_delete: &(dyn Fn(&Image, &Acl) -> bool + Sync),
+    ) -> Result<Vec<Vec<Acl>>, ControllerError> {
         check_request_size(filters.len())?;
         let _guard = self.lock_changes().await?;
         let image = self.image.load();
         let (mut matches, mut count) = (Vec::new(), 0);
         for filter in filters {
-            let matched: Vec<Acl> = image.acls().iter().filter(|acl| filter.matches(acl)).cloned().collect();
+            let matched: Vec<Acl> =
+                image.acls().iter().filter(|acl| filter.matches(acl) && may_delete(&image, acl)).cloned().collect();
             count += matched.len();
             check_request_size(count)?;
             matches.push(matched);
         }
-        self.commit_security(matches.iter().flatten().cloned().map(SecurityRecord::DeleteAcl).collect()).await?;
+        self.commit_security(matches.iter().flatten().cloned().map(SecurityRecord::DeleteAcl).collect(), Vec::new())
+            .await?;
         Ok(matches)
     }
 
@@ -65,17 +78,27 @@ impl Controller {
         check_request_size(changes.len())?;
         let _guard = self.lock_changes().await?;
         let image = self.image.load();
-        let (mut records, mut results, mut users) = (Vec::new(), Vec::new(), image.user_entries().size());
+        let (mut records, mut results) = (Vec::new(), Vec::new());
+        // The mechanisms that each changed user will have.
+        let mut after = BTreeMap::new();
         for CredentialChange { user, mechanism, credential } in changes {
             let applies = credential.is_some() || image.scram_credential(&user, mechanism).is_some();
             if applies {
-                users += usize::from(!image.user_entries().contains_key(&user));
+                let before = || {
+                    BTreeSet::from_iter(image.user_entries().get(&user).into_iter().flat_map(|all| all.keys().copied()))
+                };
+                let own = after.entry(user.clone()).or_insert_with(before);
+                let _ = if credential.is_some() { own.insert(mechanism) } else { own.remove(&mechanism) };
                 records.push(SecurityRecord::Credential { user, mechanism, credential });
             }
             results.push(applies);
         }
-        check_total(users, "users")?;
-        self.commit_security(records).await?;
+        let new = BTreeSet::from_iter(after.keys().filter(|user| !image.user_entries().contains_key(*user)).cloned());
+        check_total(image.user_entries().size() + new.len(), "users")?;
+        let mut consequences = self.beginning_of_users(&image, &new)?;
+        let gone = after.iter().filter(|(_, mechanisms)| mechanisms.is_empty());
+        consequences.extend(gone.flat_map(|(user, _)| tenants::end_of_user(&image, user, false)));
+        self.commit_security(records, consequences).await?;
         Ok(results)
     }
 
@@ -87,11 +110,15 @@ impl Controller {
 
     /// Commits records, together with the login secret if they are the first. Until then the metadata log holds no
     /// security record, so an older release can still read it.
-    async fn commit_security(&self, mut records: Vec<SecurityRecord>) -> Result<(), ControllerError> {
+    async fn commit_security(
+        &self,
+        mut records: Vec<SecurityRecord>,
+        consequences: Vec<MetadataRecord>,
+    ) -> Result<(), ControllerError> {
         if !records.is_empty() {
             records.extend(self.missing_login_secret());
         }
-        let records: Vec<_> = records.into_iter().map(MetadataRecord::Security).collect();
+        let records: Vec<_> = records.into_iter().map(MetadataRecord::Security).chain(consequences).collect();
         self.commit(&records).await
     }
 }

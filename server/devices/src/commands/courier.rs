@@ -279,8 +279,12 @@ impl Courier {
             // Older commands whose age was unknown join the line meanwhile.
             return Plan::Pause;
         }
-        if let Some(edge) = self.router.registry.tenant(&self.tenant.id).as_ref().and_then(|tenant| tenant.edge()) {
-            return if keys.is_empty() { Plan::Sleep(left.min(WAIT_MAX)) } else { Plan::PassOn(edge.to_owned(), left) };
+        let edge = self
+            .router
+            .registry
+            .read(|view| Some(view.edge_of(&*view.tenant(&self.tenant.id)?, &self.command.device)?.to_owned()));
+        if let Some(edge) = edge {
+            return if keys.is_empty() { Plan::Sleep(left.min(WAIT_MAX)) } else { Plan::PassOn(edge, left) };
         }
         let grace = GRACE[usize::from(!self.router.cluster.broker.is_alone())];
         match self.choose(keys) {

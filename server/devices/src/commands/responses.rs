@@ -24,8 +24,10 @@ impl TopicJob for Router {
     fn sources(&self) -> BTreeMap<String, (TopicView, Source)> {
         let broker = &self.cluster.broker;
         let tenants = self.registry.tenants();
-        let sources = tenants.iter().filter_map(|tenant| {
-            let (edge, target) = (tenant.edge()?.to_owned(), self.config.topics.name(RESPONSE, &tenant.id));
+        let places =
+            tenants.iter().flat_map(|tenant| tenant.edges().into_iter().map(move |edge| (tenant, edge.to_owned())));
+        let sources = places.filter_map(|(tenant, edge)| {
+            let target = self.config.topics.name(RESPONSE, &tenant.id);
             let topic = broker.copy_from_edge(&edge, &target);
             let view = broker.topic(&target).and(broker.topic(&topic))?;
             Some((topic, (view, Source { edge, target })))
@@ -38,7 +40,7 @@ impl TopicJob for Router {
         for record in records {
             // An edge answers only for the tenants that the core has given to it.
             let tenant = header(&record, "tenant_id").and_then(|id| self.registry.tenant(id));
-            if tenant.is_some_and(|tenant| tenant.edge() == Some(&source.edge)) {
+            if tenant.is_some_and(|tenant| tenant.edges().contains(&&*source.edge)) {
                 let copy = ProducerRecord {
                     key: record.key,
                     value: record.value,

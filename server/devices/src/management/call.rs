@@ -14,7 +14,7 @@ use crate::{
     error::{Cause, DeviceError, Result},
     names,
     registry::{CREDENTIALS, DEVICE, Registry, TENANT, Tenant, View},
-    schema::{Shape, object, text},
+    schema::{Shape, is_enabled, object, text},
 };
 
 pub(super) struct Call<'a> {
@@ -62,22 +62,32 @@ impl Call<'_> {
         let is_own = match (&**method, &**resource) {
             ("POST", "commands") => return self.send_command().await,
             ("GET", "tenants") if tenant.is_empty() => self.registry.tenants().iter().any(|tenant| self.owns(tenant)),
-            ("POST" | "PUT" | "DELETE", "tenants") => false,
+            ("PUT", "tenants") => self.registry.tenant(tenant).is_some_and(|tenant| self.only_appoints(&tenant)),
+            ("POST" | "DELETE", "tenants") => false,
             _ => self.registry.tenant(tenant).is_some_and(|tenant| self.owns(&tenant)),
         };
         if !is_own && !broker.authorize(self.actor, Permission::AlterCluster) {
-            return Ok(denial(self.actor, "Alter on the cluster; a tenant's own user may manage only its devices"));
+            return Ok(denial(
+                self.actor,
+                "Alter on the cluster; the administrator of a tenant may manage only its devices and its users",
+            ));
         }
         Some(tenant).filter(|id| !id.is_empty()).map_or(Ok(()), |id| names::check_tenant_id(id))?;
         Some(device).filter(|id| !id.is_empty()).map_or(Ok(()), |id| names::check_device_id(id))?;
         let (event, response) = match (&**method, &**resource) {
             ("GET", "tenants") if tenant.is_empty() => return self.search_tenants(),
+            ("GET", "holdings") => {
+                return self.describe_holdings(broker.may(self.actor, Permission::AlterCluster)).await;
+            }
             ("GET", "devices") if device.is_empty() => return self.search_devices().await,
             ("GET", "tenants") => return self.show(&[TENANT, &self.tenant()?.id].concat()),
             ("GET", "devices") => return self.show(&self.tenant()?.key(DEVICE, device)),
             ("GET", "credentials") => return self.show(&self.tenant()?.key(CREDENTIALS, device)),
             ("POST", "tenants") => ("tenant added", self.store_tenant(true).await?),
             ("PUT", "tenants") => ("tenant changed", self.store_tenant(false).await?),
+            ("DELETE", "tenants") if self.flag("purge")? == Some(true) => {
+                ("tenant purged", self.delete_tenant().await?)
+            }
             ("DELETE", "tenants") => ("tenant deleted", self.delete_tenant().await?),
             ("POST", "devices") => ("device added", self.add_device().await?),
             ("PUT", "devices") => ("device changed", self.change_device().await?),
@@ -93,7 +103,7 @@ impl Call<'_> {
     }
 
     pub fn owns(&self, tenant: &Tenant) -> bool {
-        tenant.row["user"] == self.actor.user()
+        is_enabled(tenant.spec()) && tenant.administrators().contains(&self.actor.user())
     }
 
     pub fn parameter(&self, name: &str) -> Option<&str> {

@@ -39,8 +39,12 @@ impl Call<'_> {
             wait <= Some(WAIT_MAX),
             "the wait can be up to 10 minutes; read later responses from their topic",
         )?;
-        let [commands, responses] =
-            [COMMAND, RESPONSE].map(|kind| self.topic(id, tenant.as_ref().ok().and_then(|tenant| tenant.edge()), kind));
+        let edge = tenant
+            .as_ref()
+            .ok()
+            .and_then(|tenant| self.registry.read(|view| view.edge_of(tenant, device)))
+            .map(str::to_owned);
+        let [commands, responses] = [COMMAND, RESPONSE].map(|kind| self.topic(id, edge.as_deref(), kind));
         let may = |permission| cluster.broker.authorize(self.actor, permission);
         // The topics of Hono's applications lead to a device at an edge, too.
         let ([usual_commands, usual_responses], has) =
@@ -57,7 +61,7 @@ impl Call<'_> {
             ));
         }
         let tenant = tenant?;
-        let responses = tenant.edge().map_or(responses, |edge| cluster.broker.copy_from_edge(edge, &usual_responses));
+        let responses = edge.map_or(responses, |edge| cluster.broker.copy_from_edge(&edge, &usual_responses));
         match self.registry.read(|view| view.spec(&tenant.key(DEVICE, device))) {
             Some(spec) => Cause::NotFound.unless(is_enabled(&spec), "the device is disabled")?,
             // The edge may have registered the device itself.

@@ -152,6 +152,8 @@ impl Call<'_> {
             if has_details {
                 (item["user"], item["edge"], item["from-core"]) =
                     (tenant.row["user"].clone(), tenant.edge().into(), tenant.is_from_core.into());
+                item["administrators"] = tenant.administrators().into();
+                item["edges"] = tenant.edges().into();
                 item["devices"] = self.registry.read(|view| view.device_count(tenant)).into();
             }
             item
@@ -190,7 +192,7 @@ impl Call<'_> {
             if has_details {
                 item["last-contact"] =
                     self.devices.activity.last_contact(&tenant, &rows[place].0).map(|(ms, _)| time(ms)).into();
-                item["edge"] = tenant.edge().into();
+                item["edge"] = tenant.edge_of(&item).into();
             }
             item
         })

@@ -1,15 +1,18 @@
-//! Adds, changes and deletes tenants.
+//! Adds and changes tenants.
 
 use serde_json::Value;
-use tidemark_client::{RowChanges, wire::devices::ManageDevicesResponse as Response};
+use tidemark_client::wire::devices::ManageDevicesResponse as Response;
 use tidemark_tls::{Summary, TokenKey};
 
-use super::call::{Call, done};
+use super::{
+    call::{Call, done},
+    succession::APPOINTING,
+};
 use crate::{
     config::LIFETIME_MAX_MS,
     error::{Cause, Result},
     names,
-    registry::{TENANT, Tenant, View, encode},
+    registry::{INHERITS, TENANT, Tenant, View, encode},
     schema::{self, base64, bytes, has_twins, items, items_mut, object, remove, text, time},
 };
 
@@ -82,7 +85,11 @@ impl Call<'_> {
         ] {
             Cause::Invalid.unless(holds, rule)?;
         }
-        for (section, name, default) in LIMITS_WITH_USER.into_iter().filter(|_| self.parameter("user").is_some()) {
+        let has_user =
+            || self.registry.tenant(&self.request.tenant).is_some_and(|own| !own.administrators().is_empty());
+        let gets_first_user =
+            self.parameter("user").is_some() || (self.parameter(APPOINTING[0]).is_some() && !has_user());
+        for (section, name, default) in LIMITS_WITH_USER.into_iter().filter(|_| gets_first_user) {
             spec[section][name] = spec[section][name].as_i64().unwrap_or(default).into();
         }
         spec["enabled"] = schema::is_enabled(&spec).into();
@@ -103,15 +110,7 @@ impl Call<'_> {
             ]),
             false => self.current(view, &key)?,
         };
-        for name in ["user", "edge"] {
-            match self.parameter(name) {
-                Some(user) if name == "user" && row[name].is_null() => row[name] = user.into(),
-                given => Cause::Conflict.unless(
-                    given.is_none_or(|given| row[name] == given),
-                    "a tenant keeps its user and its edge; delete it and add it again",
-                )?,
-            }
-        }
+        self.edit_lists(view, id, &mut row, is_new)?;
         (row["etag"], row["spec"]) = (self.etag.clone().into(), spec.clone());
         let may_conflict = !spec["alias"].is_null() || !spec["trusted-ca"].is_null();
         let others = if may_conflict { view.tenants() } else { Vec::new() };
@@ -134,12 +133,25 @@ impl Call<'_> {
     pub(super) async fn store_tenant(&self, is_new: bool) -> Result<Response> {
         let (id, spec) = (self.id_or_new(&self.request.tenant), self.tenant_spec()?);
         let tenant = self.registry.read(|view| self.next_tenant(view, &id, &spec, is_new))?;
-        self.prepare(&tenant, is_new).await?;
+        let before = self.registry.tenant(&id);
+        let inherits = self.check_inheritance(&tenant, before.as_deref())?;
+        self.prepare(&tenant, before.as_deref()).await?;
+        if let Some(before) = &before {
+            // The row names them until they have lost their rights, so that an interrupted change can be repeated.
+            let mut tenancy = before.tenancy(&self.devices.config.topics);
+            tenancy.administrators.retain(|user| !tenant.administrators().contains(&&**user));
+            self.registry.revoke_rights(&tenancy, &tenancy.administrators).await?;
+        }
         let mut decide = |view: View<'_>| {
-            Ok(vec![([TENANT, &id].concat(), encode(self.next_tenant(view, &id, &spec, is_new)?.row))])
+            let mut next = self.next_tenant(view, &id, &spec, is_new)?;
+            remove(&mut next.row, INHERITS);
+            if inherits {
+                next.row[INHERITS] = true.into();
+            }
+            Ok([Self::remains_taken(view, &next), vec![([TENANT, &id].concat(), encode(next.row))]].concat())
         };
         self.registry.update(&mut decide).await?;
-        self.grant(&tenant).await.map_err(|error| {
+        self.grant(&tenant, before.as_deref()).await.map_err(|error| {
             error.cause.because(format!("the tenant is stored, but not its ACLs and quotas: {error}; repeat the options with `tidemark tenant set {id}`"))
         })?;
         let warning = match items(&spec["trusted-ca"]).iter().any(|anchor| anchor["ocsp-revocation-enabled"] == true) {
@@ -147,17 +159,5 @@ impl Call<'_> {
             false => spec.get("tracing").map(|_| "tracing is stored, but has no effect"),
         };
         Ok(done(is_new.then(|| format!("/v1/tenants/{id}")), warning))
-    }
-
-    /// The row goes last, so that an interrupted deletion can be repeated.
-    pub(super) async fn delete_tenant(&self) -> Result<Response> {
-        let (tenant, key) = (self.tenant()?, [TENANT, &self.request.tenant].concat());
-        let mut decide = |view: View<'_>| -> Result<RowChanges> {
-            let current = Tenant::new(&tenant.id, self.current(view, &key)?, false);
-            Ok(vec![(key.clone(), None), (current.key(Tenant::DELETED, ""), Some(Default::default()))])
-        };
-        self.registry.read(decide)?;
-        self.revoke(&tenant).await?;
-        self.registry.update(&mut decide).await.map(|()| done(None, None))
     }
 }

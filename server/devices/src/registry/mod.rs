@@ -1,19 +1,27 @@
 //! The tenants, devices and credentials, which every broker holds in memory.
 //!
 //! `tenant` has the keys of the rows, `store` reads and writes them, and `edit` derives a device's rows. `access` decides
-//! what a device may do, and `upkeep` removes the rows of deleted tenants and copies rows to edges.
-//! `login_index` spares a login the search through all tenants.
+//! what a device may do, and `login_index` spares a login the search through all tenants. `ownership` reads a tenant's
+//! administrators and sites, and `rights` has their ACLs. `upkeep` runs the background work: it removes the rows of deleted
+//! tenants, writes the `copies` for edges, and looks after each tenant's `belongings`.
 
 mod access;
+mod belongings;
+mod copies;
 mod edit;
 mod login_index;
+mod ownership;
+mod rights;
 mod store;
 mod tenant;
 mod upkeep;
 
 pub use access::{Client, Subject};
 pub(crate) use access::{Proof, WRONG_LOGIN, fingerprint};
+pub(crate) use belongings::{BYTE_RATES, quota_entity};
 pub(crate) use edit::NewDevice;
+pub(crate) use ownership::{ADMINISTRATORS, EDGES, FORMER_EDGES, INHERITS, REMAINS, Remains, SETS_RETENTION};
+pub(crate) use rights::resource_type;
 pub(crate) use store::{Registry, View, encode};
 pub(crate) use tenant::AdapterType;
 pub(crate) use tenant::{AUTH_ID, CREDENTIALS, DEVICE, SEALED_KEY, TENANT};

@@ -83,7 +83,7 @@ impl Tenant {
         [AUTH_ID, &self.scope, kind, "/", auth_id].concat()
     }
 
-    /// Returns the edge at which the devices log in, unless they do so here.
+    /// Returns the first of the edges at which the devices log in, unless they do so here.
     pub(crate) fn edge(&self) -> Option<&str> {
         self.row["edge"].as_str()
     }
@@ -133,8 +133,13 @@ impl Tenant {
         crate::config::mqtt_topic(id)
     }
 
+    /// Returns the name in [`Self::principal`].
+    pub(crate) fn payer(id: &str) -> String {
+        [tidemark_client::wire::tenancy::PAYER_PREFIX, id].concat()
+    }
+
     /// Returns the principal whose quotas apply to the devices of a tenant.
     pub fn principal(id: &str) -> String {
-        format!("User:tenant:{id}")
+        format!("User:{}", Self::payer(id))
     }
 }

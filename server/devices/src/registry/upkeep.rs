@@ -6,25 +6,28 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tidemark_client::{
-    CompactedTable, RowChanges, Rows,
+    CompactedTable, RowChanges,
     admin::{ConfigChange, ConfigOp, ConfigResource},
-    wire::{Secret, broker::kind, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
+    wire::{broker::kind, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
-use tidemark_jobs::{Audience, Job};
+use tidemark_jobs::{Audience, Job, Next};
 use tidemark_server_gateway::rows_under;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{AUTH_ID, CREDENTIALS, DEVICE, Registry, SEALED_KEY, TENANT, Tenant, View, encode};
+use super::{
+    AUTH_ID, CREDENTIALS, DEVICE, Registry, Remains, Tenant, View,
+    copies::{difference, has_sealed_key},
+};
 use crate::{
     config::TopicTemplate,
     error::{Cause, Result},
-    schema::{items_mut, parse, remove, text},
 };
 
 const PAUSE: Duration = Duration::from_millis(200);
 /// A former leader may write an old copy once more, so the copies are also compared without a change.
 const INTERVAL: Duration = Duration::from_secs(60);
+const PURGE_INTERVAL: Duration = Duration::from_secs(3);
 /// The rows in one batch.
 const ROWS_MAX: usize = 200;
 /// The row in which an edge keeps the secret that opens the core's sealed keys.
@@ -33,8 +36,8 @@ const CORE_SECRET: &str = "k/core";
 /// The part of the registry that one edge gets.
 struct EdgeCopy {
     table: CompactedTable,
-    /// When it was last found to be current, the id of its topic, and the number of its tenants.
-    compared: Option<(Instant, Uuid, usize)>,
+    /// When it was last found to be current, the id of its topic, and the quotas of each of its tenants.
+    compared: Option<(Instant, Uuid, Vec<[Option<f64>; 2]>)>,
 }
 
 impl Registry {
@@ -42,11 +45,11 @@ impl Registry {
         let copies = self.job("devices-registry", "the registry of devices is not kept up for the edges");
         let of_core = self.job("devices-of-core", "the tenants from the core are not prepared");
         let hidden = self.job("devices-hidden", "hidden ids are not found");
+        let tenants = self.job("devices-tenants", "the users of a tenant or its purge are not kept up");
         tokio::join!(
+            tenants.owned_by(self.own.leader()).run(|| self.look_after_tenants(&topics)),
             copies.owned_by(self.own.leader()).run_with(BTreeMap::new, |copies, _| self.lead(copies).boxed()),
-            of_core
-                .owned_by(self.of_core.leader())
-                .run(|| async { self.create_topics(&topics).await.and(self.keep_core_secret().await) }),
+            of_core.owned_by(self.of_core.leader()).run(|| self.follow_core(&topics)),
             hidden.run_with(
                 || 0,
                 |reported, _| {
@@ -56,6 +59,24 @@ impl Registry {
                 }
             ),
         );
+    }
+
+    async fn look_after_tenants(&self, topics: &TopicTemplate) -> Result<Next> {
+        let broker = &self.cluster.broker;
+        // The tenants of a backup are complete only after its restore.
+        if !broker.has_ownership() || broker.is_restoring() {
+            return Ok(Next::Woken);
+        }
+        self.refresh().await?;
+        self.declare_all(topics).await.and(self.finish_purges(topics).await)?;
+        // Nothing here follows the copy in which an edge reports its purge.
+        let is_purging = self.read(|view| Remains::all(view.own, "").iter().any(|one| one.purges));
+        Ok(if is_purging { Next::Within(PURGE_INTERVAL) } else { Next::Woken })
+    }
+
+    async fn follow_core(&self, topics: &TopicTemplate) -> Result {
+        let prepared = self.create_topics(topics).await.and(self.keep_core_secret().await);
+        prepared.and(self.follow_quotas().await).and(self.purge_for_core(topics).await)
     }
 
     fn job(&self, name: &'static str, consequence: &str) -> Job<'_> {
@@ -90,7 +111,11 @@ impl Registry {
         self.refresh().await?;
         let touched = std::mem::take(&mut *self.touched.lock());
         let (mut result, tenants, mut by_edge) = (Ok(()), self.tenants(), BTreeMap::<_, Vec<_>>::new());
-        tenants.iter().for_each(|tenant| by_edge.entry(tenant.edge()).or_default().push(&*tenant.id));
+        let purges = Vec::from_iter(self.read(|view| Remains::all(view.own, "")).into_iter().filter(|one| one.purges));
+        let current = tenants.iter().flat_map(|tenant| tenant.edges().into_iter().map(|edge| (edge, &*tenant.id)));
+        for (edge, id) in current.chain(purges.iter().map(|one| (&*one.edge, &*one.tenant))) {
+            by_edge.entry(edge).or_default().push(id);
+        }
         for (topic, view) in self.cluster.broker.topics_under(DOWN_PREFIX) {
             let Some((edge, CORE_REGISTRY_TOPIC)) = topic[DOWN_PREFIX.len()..].split_once('.') else { continue };
             if !copies.contains_key(&topic) {
@@ -98,15 +123,14 @@ impl Registry {
             }
             let new =
                 || EdgeCopy { table: CompactedTable::new(self.cluster.client.clone(), &topic, 0), compared: None };
-            let (copy, own) = (
-                copies.entry(topic.clone()).or_insert_with(new),
-                by_edge.get(&Some(edge)).map_or(&[][..], Vec::as_slice),
-            );
+            let (copy, own) =
+                (copies.entry(topic.clone()).or_insert_with(new), by_edge.get(edge).map_or(&[][..], Vec::as_slice));
+            let rates = Vec::from_iter(own.iter().map(|id| self.cluster.broker.byte_rates(&Tenant::payer(id))));
             let is_current =
-                |(at, id, count): (Instant, _, _)| at.elapsed() < INTERVAL && (id, count) == (view.id, own.len());
-            if !copy.compared.is_some_and(is_current) || own.iter().any(|id| touched.contains(*id)) {
+                |(at, id, known): &(Instant, _, _)| at.elapsed() < INTERVAL && *id == view.id && *known == rates;
+            if !copy.compared.as_ref().is_some_and(is_current) || own.iter().any(|id| touched.contains(*id)) {
                 let copied = self.copy(edge, own, &copy.table).await;
-                copy.compared = copied.is_ok().then(|| (Instant::now(), view.id, own.len()));
+                copy.compared = copied.is_ok().then(|| (Instant::now(), view.id, rates));
                 result = result.and(copied);
             }
         }
@@ -181,69 +205,4 @@ fn orphans(view: View<'_>) -> RowChanges {
         }
     }
     deletions
-}
-
-fn has_sealed_key(row: &[u8]) -> bool {
-    str::from_utf8(row).is_ok_and(|row| row.contains(SEALED_KEY))
-}
-
-/// Returns the changes that make a copy current. Deletions come first.
-fn difference(view: View<'_>, edge: &str, tenants: &[&str], copy: &Rows, secret: &Secret) -> RowChanges {
-    let is_wanted = |key: &str| {
-        let (_, rest) = key.split_once('/').unwrap_or_default();
-        let tenant =
-            view.tenant(rest.split('/').next().unwrap_or_default()).filter(|tenant| tenant.edge() == Some(edge));
-        view.own.contains_key(key) && tenant.is_some_and(|tenant| rest == tenant.id || rest.starts_with(&tenant.scope))
-    };
-    let mut changes: RowChanges =
-        copy.keys().rev().filter(|key| !is_wanted(key)).map(|key| (key.clone(), None)).collect();
-    for tenant in tenants.iter().filter_map(|id| view.tenant(id)).filter(|tenant| tenant.edge() == Some(edge)) {
-        let (key, mut row) = ([TENANT, &tenant.id].concat(), tenant.row.clone());
-        // A user of the edge is not the core's user with the same name.
-        drop(["edge", "user"].map(|name| remove(&mut row, name)));
-        changes.extend(Some((key, encode(row))).filter(|(key, row)| copy.get(key) != row.as_ref()));
-        for prefix in [DEVICE, CREDENTIALS, AUTH_ID].map(|kind| tenant.key(kind, "")) {
-            for (rest, row) in rows_under(view.own, &prefix) {
-                let key = [&prefix, rest].concat();
-                match copy.get(&key) {
-                    Some(known) if known == row => {}
-                    known if key.starts_with(CREDENTIALS) && has_sealed_key(row) => {
-                        changes.extend(sealed_again(row, known, secret, edge).map(|row| (key, Some(row))))
-                    }
-                    _ => changes.push((key, Some(row.clone()))),
-                }
-            }
-        }
-    }
-    changes
-}
-
-/// Returns `None` if the edge has this version.
-fn sealed_again(row: &[u8], known: Option<&Bytes>, secret: &Secret, edge: &str) -> Option<Bytes> {
-    let mut row = parse(row)
-        .filter(|row| known.and_then(|known| parse(known)).is_none_or(|known| known["etag"] != row["etag"]))?;
-    for credential in items_mut(row.get_mut("spec")).iter_mut().filter(|one| one["type"] == "psk") {
-        for sealed in items_mut(credential.get_mut("secrets")).iter_mut().filter_map(|one| one.get_mut(SEALED_KEY)) {
-            *sealed = secret.open(text(sealed)).and_then(|key| secret.for_edge(edge).seal(&key)).into();
-        }
-    }
-    encode(row)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_its_own_edge_opens_a_copied_key() {
-        let secret = Secret::from("core");
-        let row =
-            serde_json::json!({"etag": "1", "spec": [{"type": "psk", "secrets": [{SEALED_KEY: secret.seal(b"key")}]}]});
-        let row = encode(row).unwrap();
-        let copy = sealed_again(&row, None, &secret, "one").unwrap();
-        let sealed = &parse(&copy).unwrap()["spec"][0]["secrets"][0][SEALED_KEY];
-        let opened = [&secret.for_edge("one"), &secret.for_edge("two"), &secret].map(|own| own.open(text(sealed)));
-        assert_eq!(opened, [Some(b"key".to_vec()), None, None]);
-        assert_eq!(sealed_again(&row, Some(&copy), &secret, "one"), None);
-    }
 }

@@ -15,8 +15,8 @@ use crate::{
     message::Message,
     name,
     packet::Connect,
-    refusal::{Reason, Result},
-    session::{Claim, Lifetime, Session, Will},
+    refusal::Result,
+    session::{Lifetime, Session, Will},
     socket::Socket,
     timer::Timer,
 };
@@ -38,41 +38,22 @@ fn admit_will(broker: &Broker, identity: &Identity, connect: &mut Connect) -> Re
     }
 }
 
-/// Takes the session from any other connection, here or at another broker.
-async fn claim_session(
-    broker: &Broker,
-    socket: &mut Socket,
-    identity: &Identity,
-    has_stored_password: bool,
-) -> Result<Claim> {
-    let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
-    if has_stored_password {
-        broker.users.lock().insert(identity.actor.principal.clone());
-        Reason::BadLogin
-            .unless(broker.services.cluster.broker.has_user(identity.actor.user()), "the user was removed")?;
-    }
-    claim.acquire(|| socket.may_be_abandoned()).await?;
-    Ok(claim)
-}
-
 impl<'a> Connection<'a> {
     /// Takes the session and queues CONNACK.
     pub async fn open(
         broker: &'a Broker,
         socket: &'a mut Socket,
         mut connect: Box<Connect>,
-        Login { actor, expires_ms, device, policy, password, tenant_acls }: Login,
+        Login { actor, expires_ms, ended: login_ended, device, policy, password, tenant_acls }: Login,
     ) -> Result<Box<Self>> {
         let (services, cluster, is_v5) = (&broker.services, &broker.services.cluster, socket.out.is_v5());
         let properties = negotiate(services, &mut connect, socket, policy.as_deref())?;
-        let has_stored_password = policy.is_none()
-            && connect.password.is_some()
-            && connect.user.as_deref() == Some(actor.user())
-            && cluster.broker.has_user(actor.user());
         let mut identity = Identity::new(services.clone(), &actor, std::mem::take(&mut connect.client_id));
         (identity.policy, identity.tenant_acls) = (policy, tenant_acls);
         admit_will(broker, &identity, &mut connect)?;
-        let mut claim = claim_session(broker, socket, &identity, has_stored_password).await?;
+        // This takes the session from any other connection, here or at another broker.
+        let mut claim = broker.sessions.enter(&identity.actor.principal, &identity.client_id).await;
+        claim.acquire(|| socket.may_be_abandoned()).await?;
         // The claim may have waited for seconds.
         socket.drop_late_login(&mut connect).await?;
 
@@ -128,7 +109,6 @@ impl<'a> Connection<'a> {
             .inspect_err(|_| drop(broker.hub.unsubscribe(&subscriber, None)))?;
         shared.iter().for_each(|one| broker.shared.join(&subscriber, one, outbound.window));
         let (version, is_persistent) = (socket.out.version, connect.session_expiry_s > 0);
-        let has_stored_password = has_stored_password || password.is_some();
         broker.clients.add(Presence {
             subscriber: subscriber.clone(),
             version,
@@ -150,7 +130,7 @@ impl<'a> Connection<'a> {
             ending: None,
             dialed: None,
             is_bridge: connect.is_bridge,
-            has_stored_password,
+            login_ended,
             device,
             save_at: None,
             has_progressed: false,

@@ -60,7 +60,7 @@ pub(crate) struct Connection<'a> {
     pub(super) silence_max: Duration,
     pub(super) login_ends_at: Option<Instant>,
     pub(super) timer: Timer,
-    pub(super) has_stored_password: bool,
+    pub(super) login_ended: Option<tidemark_server_gateway::LoginEnd>,
     /// Whether its subscriptions are those of a bridge, although their options cannot say so.
     pub(super) is_bridge: bool,
     /// The state of a connection that this broker has opened.
@@ -192,9 +192,14 @@ impl<'a> Connection<'a> {
     fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<Result<bool>> {
         let flags = self.claim.poll_signal(context)?;
         self.outbound.may_have_more |= flags & WORK != 0;
-        if flags & USER_REMOVED != 0 && self.has_stored_password {
+        let ended = match self.login_ended.as_mut().map(|ended| ended.as_mut().poll(context)) {
+            Some(Poll::Ready(reason)) => Some(reason),
+            _ => (flags & USER_REMOVED != 0).then_some("the user was removed, or has another password"),
+        };
+        if let Some(reason) = ended {
+            self.login_ended = None;
             self.session.will = None;
-            return Poll::Ready(Err(Reason::NotAuthorized.because("the user was removed, or has another password")));
+            return Poll::Ready(Err(Reason::NotAuthorized.because(reason)));
         } else if let Err(refusal) = Claim::check_flags(flags) {
             self.ending.get_or_insert_with(|| Box::new((refusal, Instant::now() + ENDING_MAX)));
         }

@@ -174,6 +174,18 @@ impl Retained {
         decode(&row?).filter(|_| name::matches(filter, name) && !name::is_reserved(name))
     }
 
+    /// Stores those messages whose names have none, without a record.
+    pub async fn add_missing(&self, identity: &Identity, messages: &[Message]) -> Result {
+        let more = messages.iter().map(Message::size).sum();
+        Reason::QuotaExceeded.unless(
+            identity.has_space(&self.table, OF_TENANT, self.services.config.retained_bytes_max, more),
+            "the retained messages have reached tidemark.mqtt.retained.bytes.max",
+        )?;
+        let new = Vec::from_iter(messages.iter().map(|one| (key(identity.scope(), &one.content.name), encode(one))));
+        let mut decide = |rows: &Rows| new.iter().filter(|(key, _)| !rows.contains_key(key)).cloned().collect();
+        self.table.change(&mut decide, Urgency::Durable).await
+    }
+
     /// Returns the number of retained messages, without those of tenants.
     pub fn count(&self) -> usize {
         self.table.rows().range(" ".to_owned()..).count()

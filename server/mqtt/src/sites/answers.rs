@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A page must cross a slow link within the time of one request.
-const PAGE_BYTES: usize = 64 << 10;
+pub(super) const PAGE_BYTES: usize = 64 << 10;
 
 /// Names the topics with MQTT messages, each with whether it still has its first record.
 pub(crate) async fn describe_site(broker: &Broker) -> Result<Value> {
@@ -35,7 +35,8 @@ pub(crate) async fn describe_site(broker: &Broker) -> Result<Value> {
             }
         }
     }
-    Ok(json!({"accepts": services.options.accepts_from_core, "topics": topics}))
+    let accepts = services.options.accepts_from_core;
+    Ok(json!({"accepts": accepts, "inherits": accepts, "topics": topics}))
 }
 
 /// Returns a topic's next retained messages behind a name, and nothing at the end.

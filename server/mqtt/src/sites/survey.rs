@@ -1,7 +1,7 @@
 //! Finds the copies that have MQTT messages, and fetches the retained messages that are no longer in them.
 //!
 //! Each edge has a row with `topics`, the copies that the relay reads, and `starts`, where its copies ended when the setting
-//! was first turned on. The row without a name says that those ends are stored.
+//! was first turned on. `replaced` names the last new machine that has got the retained messages. The row without a name says that those ends are stored.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{Sites, answers::read_page, relay::Relay};
+use super::{Sites, answers::read_page, inheritance::hand_over, relay::Relay};
 use crate::{
     message::down_topic,
     name,
@@ -62,6 +62,10 @@ pub(super) fn topics_by_site(local: &dyn LocalBroker) -> BTreeMap<String, Vec<Uu
         if let Some((site, _)) = parts.filter(|(site, _)| local.has_edge(site)) {
             all.entry(site.to_owned()).or_default().push(view.id);
         }
+    }
+    // A new machine is a reason to ask, too.
+    for (site, ids) in &mut all {
+        ids.extend(local.replaced_ms(site).map(|at_ms| Uuid::from_u64_pair(0, at_ms as u64)));
     }
     all
 }
@@ -211,6 +215,12 @@ impl Survey<'_> {
         };
         let (edge, answer): (_, Value) =
             (edge.filter(|_| answer.is_some()), answer.unwrap_or(json!({"topics": {DEFAULT_TOPIC: true}})));
+        let replaced_ms = cluster.broker.replaced_ms(site).filter(|at_ms| row["replaced"] != *at_ms);
+        if let Some((edge, at_ms)) = edge.as_ref().zip(replaced_ms).filter(|_| answer["inherits"] == true) {
+            hand_over(&self.sites.broker, &self.relay.identity, edge, site).await?;
+            row["replaced"] = at_ms.into();
+            self.store(site, &row).await?;
+        }
         for (topic, is_complete) in answer["topics"].as_object().cloned().unwrap_or_default() {
             let copy = cluster.broker.copy_from_edge(site, &topic);
             if !is_state(&copy) && cluster.broker.topic(&copy).is_some() && copies.insert(copy.clone()) {

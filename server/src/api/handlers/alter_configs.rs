@@ -68,6 +68,12 @@ fn parse(context: &RequestContext, resource: &AlterConfigsResource) -> Result<Re
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter();
     let named: Vec<_> = configs.clone().map(|config| (config.name.as_str(), config.value.as_deref())).collect();
+    if let Resource::Topic(topic) = &parsed {
+        // This request also removes every setting that it does not name.
+        let image = context.broker.controller.image();
+        let removed = image.topic(topic).into_iter().flat_map(|topic| topic.configs.keys().map(String::as_str));
+        context.confine_tenants_settings(topic, named.iter().map(|(key, _)| *key).chain(removed))?;
+    }
     stored_queue::check_change(context, &parsed, &named)?;
     let owner = letter_owner::after_change(context, &parsed, &named)?;
     let configs = configs.filter(|config| owner.is_none() || config.name.as_str() != OWNER);

@@ -63,9 +63,22 @@ pub(in crate::api) fn handle(context: &RequestContext, request: AlterUserScramCr
     })
 }
 
+/// Without Alter on the cluster, a client may set its own password, and manage the users of a tenant that it administers.
+fn authorize(context: &RequestContext, changes: &Changes) -> Result<(), ResourceError> {
+    let image = context.broker.controller.image();
+    let is_own = |(user, change): (&StrBytes, &Result<CredentialChange, _>)| {
+        let deletes = change.as_ref().is_ok_and(|change| change.credential.is_none());
+        context.manages_user(&image, user) || (context.is_own_user(&image, user) && !deletes)
+    };
+    if !changes.is_empty() && changes.iter().all(is_own) {
+        return Ok(());
+    }
+    context.authorize_cluster(Operation::Alter).map_err(|_| context.foreign_user(&image))
+}
+
 /// Commits the valid changes. The returned error applies to all users.
 async fn alter(context: &RequestContext, changes: &mut Changes) -> Result<(), ResourceError> {
-    context.authorize_cluster(Operation::Alter)?;
+    authorize(context, changes)?;
     let valid: Vec<_> = changes.values().flatten().cloned().collect();
     // The salted password is enough to log in, so one that crossed the network in plain text must not become valid.
     let is_private = context.connection.is_encrypted || context.connection.peer.to_canonical().is_loopback();

@@ -9,7 +9,7 @@ use kafka_protocol::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use super::describe_acls::{check_access, decode};
+use super::describe_acls::{Reach, check_access, decode};
 use crate::{
     api::{
         context::RequestContext,
@@ -54,7 +54,10 @@ pub(in crate::api) fn handle(context: &RequestContext, request: CreateAclsReques
 
 /// Commits the valid ACLs. The returned error applies to all of them.
 async fn create(context: &RequestContext, acls: &[Result<Acl, ResourceError>]) -> Result<(), ResourceError> {
-    check_access(context, Operation::Alter)?;
+    if check_access(context, Operation::Alter)? == Reach::Tenant {
+        let image = context.broker.controller.image();
+        acls.iter().flatten().try_for_each(|acl| context.check_tenants_acl(&image, acl))?;
+    }
     propagation::check_upgraded(&context.broker).await?;
     let valid = acls.iter().flatten().cloned().collect();
     for acl in context.broker.controller.create_acls(valid).await? {

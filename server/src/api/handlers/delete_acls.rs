@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
 };
 use tidemark_wire::shape::{Kind, Shape, field};
 
-use super::describe_acls::{FILTER, check_access, parse_filter};
+use super::describe_acls::{FILTER, Reach, check_access, parse_filter};
 use crate::{
     api::{
         context::RequestContext,
@@ -14,7 +14,7 @@ use crate::{
         reply::HandlerAction,
         resource::{ResourceError, code_and_message},
     },
-    metadata::{Acl, AclFilter, Operation},
+    metadata::{Acl, AclFilter, Image, Operation},
 };
 
 pub(in crate::api) static REQUEST: Shape =
@@ -43,9 +43,11 @@ async fn delete(
     context: &RequestContext,
     filters: &[Result<AclFilter, ResourceError>],
 ) -> Result<Vec<Vec<Acl>>, ResourceError> {
-    check_access(context, Operation::Alter)?;
+    let reach = check_access(context, Operation::Alter)?;
     let valid: Vec<_> = filters.iter().flatten().cloned().collect();
-    let deleted = context.broker.controller.delete_acls(&valid).await?;
+    let may_delete =
+        |image: &Image, acl: &Acl| reach == Reach::Cluster || context.check_tenants_acl(image, acl).is_ok();
+    let deleted = context.broker.controller.delete_acls_among(&valid, &may_delete).await?;
     deleted.iter().flatten().for_each(|acl| context.audit("ACL deleted", acl));
     propagation::await_all_brokers(&context.broker).await;
     Ok(deleted)

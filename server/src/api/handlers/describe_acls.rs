@@ -49,7 +49,7 @@ fn describe(
     context: &RequestContext,
     request: DescribeAclsRequest,
 ) -> Result<Vec<DescribeAclsResource>, ResourceError> {
-    check_access(context, Operation::Describe)?;
+    let reach = check_access(context, Operation::Describe)?;
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(request.resource_type_filter)
         .with_resource_name_filter(request.resource_name_filter)
@@ -59,7 +59,8 @@ fn describe(
         .with_operation(request.operation)
         .with_permission_type(request.permission_type);
     let (filter, image) = (parse_filter(&filter)?, context.broker.controller.image());
-    let acls: Vec<&Acl> = image.acls().iter().filter(|acl| filter.matches(acl)).collect();
+    let sees = |acl: &Acl| reach == Reach::Cluster || context.sees_tenants_acl(&image, acl);
+    let acls: Vec<&Acl> = image.acls().iter().filter(|acl| filter.matches(acl) && sees(acl)).collect();
     let by_resource =
         acls.chunk_by(|a, b| (a.resource_type, a.pattern_type, &a.name) == (b.resource_type, b.pattern_type, &b.name));
     Ok(by_resource.filter_map(resource).collect())
@@ -82,12 +83,24 @@ fn resource(acls: &[&Acl]) -> Option<DescribeAclsResource> {
     })
 }
 
-/// Requires that ACLs are on and that the client has this permission on the cluster.
-pub(super) fn check_access(context: &RequestContext, operation: Operation) -> Result<(), ResourceError> {
+/// The ACLs with which a client may work.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    Cluster,
+    /// Those of the tenants that it administers.
+    Tenant,
+}
+
+/// Requires that ACLs are on, and that the client has this permission on the cluster or administers a tenant.
+pub(super) fn check_access(context: &RequestContext, operation: Operation) -> Result<Reach, ResourceError> {
     if context.broker.config.authorizer.is_none() {
         return Err(ResourceError::new(ResponseError::SecurityDisabled, "No Authorizer is configured."));
     }
-    Ok(context.authorize_cluster(operation)?)
+    if context.is_administrator(&context.broker.controller.image()) && !context.may_on_cluster(operation) {
+        return Ok(Reach::Tenant);
+    }
+    context.authorize_cluster(operation)?;
+    Ok(Reach::Cluster)
 }
 
 pub(super) fn parse_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, ResourceError> {

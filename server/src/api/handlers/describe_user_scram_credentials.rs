@@ -28,7 +28,11 @@ pub(in crate::api) static REQUEST: Shape = Shape {
 };
 
 pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScramCredentialsRequest) -> HandlerAction {
-    if let Err(denial) = context.authorize_cluster(Operation::Describe) {
+    let image = context.broker.controller.image();
+    // The administrator of a tenant sees itself and the tenant's users.
+    let is_confined = context.is_administrator(&image) && !context.may_on_cluster(Operation::Describe);
+    let sees = |user: &str| !is_confined || context.is_own_user(&image, user) || context.manages_user(&image, user);
+    if !is_confined && let Err(denial) = context.authorize_cluster(Operation::Describe) {
         let result = DescribeUserScramCredentialsResult::default().with_error_code(denial.code());
         let results = vec![result; request.users.map_or(0, |users| users.len())];
         let response = DescribeUserScramCredentialsResponse::default()
@@ -40,12 +44,11 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeUserScra
     for user in request.users.into_iter().flatten() {
         *times.entry(user.name).or_default() += 1;
     }
-    let image = context.broker.controller.image();
     if times.is_empty() {
-        times.extend(image.user_entries().keys().map(|user| (text(user), 1)));
+        times.extend(image.user_entries().keys().filter(|user| sees(user)).map(|user| (text(user), 1)));
     }
     let results = times.into_iter().map(|(user, times)| {
-        if let (1, Some(credentials)) = (times, image.user_entries().get(user.as_str())) {
+        if let (1, Some(credentials)) = (times, image.user_entries().get(user.as_str()).filter(|_| sees(&user))) {
             let infos = credentials.iter().map(|(mechanism, credential)| {
                 CredentialInfo::default().with_mechanism(mechanism.code()).with_iterations(credential.iterations as i32)
             });

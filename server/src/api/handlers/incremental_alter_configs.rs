@@ -143,6 +143,9 @@ fn parse(
 ) -> Result<(Resource, Vec<ConfigChange>), ResourceError> {
     resource::authorize(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
     let parsed = resource::parse(resource.resource_type, &resource.resource_name)?;
+    if let Resource::Topic(topic) = &parsed {
+        context.confine_tenants_settings(topic, resource.configs.iter().map(|config| config.name.as_str()))?;
+    }
     let changes = resource.configs.iter().map(|config| {
         context.confine_setting(&resource.resource_name, &config.name)?;
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use kafka_protocol::error::ResponseError;
 use tidemark_wire::{
-    mqtt::{BRIDGES, CLIENTS, ManageMqttRequest, ManageMqttResponse, NO_PORT, RETAINED, SITE, TOPICS},
+    mqtt::{BRIDGES, CLIENTS, INHERIT, ManageMqttRequest, ManageMqttResponse, NO_PORT, RETAINED, SITE, TOPICS},
     shape::Shape,
 };
 use tokio::sync::oneshot;
@@ -37,8 +37,8 @@ pub(in crate::api) fn handle(context: &RequestContext, request: ManageMqttReques
     let (principal, address, version) =
         (context.connection.principal.clone(), context.connection.peer, context.version);
     let allowed = match (request.action, principal.link_role()) {
-        (SITE | RETAINED, Some(LinkRole::CoreMirror)) | (TOPICS, None) => Ok(()),
-        (SITE | RETAINED, _) | (_, Some(_)) => Err(ResponseError::ClusterAuthorizationFailed),
+        (SITE | RETAINED | INHERIT, Some(LinkRole::CoreMirror)) | (TOPICS, None) => Ok(()),
+        (SITE | RETAINED | INHERIT, _) | (_, Some(_)) => Err(ResponseError::ClusterAuthorizationFailed),
         (CLIENTS | BRIDGES, _) => context.authorize_cluster(Operation::Describe),
         _ => context.authorize_cluster(Operation::Alter),
     };

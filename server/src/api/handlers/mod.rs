@@ -6,6 +6,7 @@ pub(super) mod acquire_records;
 pub(super) mod add_offsets_to_txn;
 pub(super) mod add_partitions_to_txn;
 pub(super) mod add_raft_voter;
+pub(super) mod alter_access;
 pub(super) mod alter_client_quotas;
 pub(super) mod alter_configs;
 pub(super) mod alter_losses;

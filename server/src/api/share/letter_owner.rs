@@ -45,7 +45,7 @@ pub(super) fn authorize(broker: &BrokerServices, group_id: &str, source: &str, t
         .and_then(|own| own.get(OWNER)?.split_once(' '));
     let (address, name) = owner.unwrap_or_default();
     let is_allowed = address.parse().ok().zip(Principal::parse(name)).is_some_and(|(address, principal)| {
-        let permissions = authorizer.permissions(image.acls(), &principal, address);
+        let permissions = authorizer.permissions_in(&image, &principal, address);
         permissions.allows(Operation::Read, ResourceType::Topic, source)
             && permissions.allows(Operation::Write, ResourceType::Topic, target)
     });

@@ -8,7 +8,7 @@ use tokio::{sync::Mutex, task::yield_now, time::sleep};
 use super::{backoff::Backoff, token_verifier::TokenVerifier};
 use crate::{
     api::BrokerServices,
-    auth::{Accounts, Login, LoginError, Users, audit},
+    auth::{Accounts, Login, LoginError, TENANT_DISABLED, Users, audit},
     os::random::Random,
 };
 
@@ -26,7 +26,7 @@ pub struct LoginConfig {
 /// Turns credentials into principals.
 #[derive(Debug)]
 pub struct Authenticator {
-    broker: Arc<BrokerServices>,
+    pub(in crate::net) broker: Arc<BrokerServices>,
     users: Users,
     tokens: Option<Arc<TokenVerifier>>,
     failure_delay: Duration,
@@ -89,6 +89,14 @@ impl Authenticator {
     pub(super) async fn verify_token(&self, token: &str) -> Result<Login, LoginError> {
         let verifier = self.tokens.as_ref().ok_or(LoginError::Token("cannot be verified without a JWKS endpoint"))?;
         verifier.verify(token, &self.broker.clock).await
+    }
+
+    /// Refuses a user whose credential is right, but whose tenant is disabled.
+    pub(super) fn check_standing(&self, login: Login) -> Result<Login, LoginError> {
+        match self.broker.standing(&login.principal).is_locked_out {
+            true => Err(LoginError::Invalid(TENANT_DISABLED)),
+            false => Ok(login),
+        }
     }
 
     /// Returns the state of a SCRAM exchange and the server's first message.

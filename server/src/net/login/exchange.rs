@@ -79,7 +79,9 @@ impl<'a> SaslExchange<'a> {
 
     async fn run(&mut self, handshake: &LoginRequest, session: &mut Session) -> Result<Principal, Close> {
         let mechanism = self.negotiate(handshake).await?;
-        let (login, last_message) = match self.verify(mechanism).await {
+        let verified = self.verify(mechanism).await;
+        let admitted = |(login, message)| Ok((self.endpoint.authenticator.check_standing(login)?, message));
+        let (login, last_message) = match verified.and_then(admitted) {
             Ok(verified) => verified,
             Err(Failure::Rejected(error)) => return Err(self.reject(mechanism, &error).await),
             Err(Failure::Closed(close)) => return Err(close),

@@ -203,6 +203,7 @@ impl HttpAdmission {
         address: IpAddr,
         mechanism: &str,
     ) -> Result<Login, LoginError> {
+        let result = result.and_then(|login| self.users.check_standing(login));
         if let Err(error) = &result {
             self.users.reject(user, address, mechanism, error).await;
         }

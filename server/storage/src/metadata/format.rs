@@ -51,6 +51,10 @@ pub enum Format {
     /// The versions of the descriptions of records that were set aside.
     #[doc(hidden)]
     SetAside,
+    /// The versions of what tenants and sites own: the rows about a tenant's further users, sites and remains, and the link's
+    /// rows about rollouts, versions, secrets and certificates.
+    #[doc(hidden)]
+    Ownership,
 }
 
 /// The kinds, their versions, and the first level.
@@ -61,7 +65,7 @@ static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] = &[
     (24..=28, 0..=0, 1),
     (25..=25, 1..=1, 2),
     (29..=33, 0..=0, 2),
-    (34..=37, 0..=0, 3),
+    (34..=38, 0..=0, 3),
 ];
 
 /// The family, its numbers, and the first level.
@@ -95,6 +99,7 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::Tiering, 0..=0, 2),
     (Format::StreamsGroup, 0..=0, 2),
     (Format::SetAside, 0..=0, 3),
+    (Format::Ownership, 0..=0, 3),
 ];
 
 impl Format {

@@ -31,6 +31,7 @@ use super::{
     route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
     shared_map::ListedMap,
+    tenants::Tenants,
     topic::{NO_BROKER, PartitionInfo, Topic},
     undo::{Undo, UndoRecord},
 };
@@ -52,6 +53,7 @@ pub struct Image {
     /// The features with a level above 0.
     feature_levels: BTreeMap<String, i16>,
     security: Security,
+    tenants: Arc<Tenants>,
     routes: Arc<BTreeMap<String, Arc<Route>>>,
     namespaces: Map<String, Namespace>,
     restore: Restore,
@@ -130,6 +132,7 @@ impl Image {
             MetadataRecord::Namespace { name, namespace: Some(own) } => self.namespaces.insert_mut(name.clone(), *own),
             MetadataRecord::Namespace { name, namespace: None } => _ = self.namespaces.remove_mut(name),
             MetadataRecord::Security(record) => self.security.apply(record),
+            MetadataRecord::Tenant(record) => Arc::make_mut(&mut self.tenants).apply(record),
             MetadataRecord::ProducerIds { next_producer_id } => {
                 self.next_producer_id = self.next_producer_id.max(*next_producer_id);
             }
@@ -363,12 +366,6 @@ impl Image {
         self.namespaces.get(name).copied()
     }
 
-    /// Finds the namespace of a topic, and returns it with its prefix, which ends with the dot.
-    pub fn namespace_of<'a>(&self, topic: &'a str) -> Option<(&'a str, Namespace)> {
-        let dot = topic.find('.')?;
-        Some((&topic[..=dot], self.namespace(&topic[..dot])?))
-    }
-
     /// Finds a topic by its name.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.by_name.get(name)
@@ -490,6 +487,17 @@ impl Image {
     #[doc(hidden)]
     pub fn user_entries(&self) -> &Map<String, BTreeMap<Mechanism, Credential>> {
         self.security.users.entries()
+    }
+
+    #[doc(hidden)]
+    pub fn tenants(&self) -> &Tenants {
+        &self.tenants
+    }
+
+    /// Whether no user and no tenant has changed since this image has come from another one.
+    #[doc(hidden)]
+    pub fn has_users_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.tenants, &other.tenants) && self.security.users.is_copy_of(&other.security.users)
     }
 
     /// A user's credential for one SCRAM mechanism.

@@ -26,6 +26,7 @@ mod restore;
 mod route;
 mod security;
 mod shared_map;
+mod tenants;
 mod topic;
 pub mod topic_config;
 mod topic_mirror;
@@ -57,6 +58,8 @@ pub use repair::Repair;
 pub use restore::Restore;
 pub use route::{ROUTE_STATE_PREFIX, Route, RouteTopic};
 pub use security::{SecurityRecord, Users};
+#[doc(hidden)]
+pub use tenants::{Tenant, TenantRecord, Tenants};
 pub use tidemark_record::fields::{FieldReader, FieldWriter};
 pub use topic::{NO_BROKER, PartitionInfo, Replica, Topic, first_replicas};
 pub use topic_config::TopicSettings;

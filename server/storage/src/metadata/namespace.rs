@@ -1,6 +1,10 @@
 //! A namespace: the topics whose names begin with one label and a dot. It has one owner, and limits.
 
-use super::{FieldReader, FieldWriter};
+use std::sync::Arc;
+
+use tidemark_wire::tenancy::{DEAD_LETTER_PREFIX, Kind};
+
+use super::{FieldReader, FieldWriter, Image, Topic};
 
 /// The labels that Tidemark itself puts in front of topic names, or that have a meaning in its commands.
 pub const RESERVED_NAMESPACES: &[&str] =
@@ -46,5 +50,25 @@ impl Namespace {
             }
             _ => None,
         }
+    }
+}
+
+impl Image {
+    /// Finds the namespace of a topic, and returns it with its prefix, which ends with the dot. A tenant's namespace
+    /// includes its topics for dead letters.
+    pub fn namespace_of<'a>(&self, topic: &'a str) -> Option<(&'a str, Namespace)> {
+        let of_tenant =
+            topic.strip_prefix(DEAD_LETTER_PREFIX).filter(|_| self.tenants().owner_of_topic(topic).is_some());
+        let name = of_tenant.unwrap_or(topic);
+        let dot = name.find('.')?;
+        Some((&name[..=dot], self.namespace(&name[..dot])?))
+    }
+
+    /// Returns the topics of the namespace with this prefix.
+    #[doc(hidden)]
+    pub fn topics_of_namespace<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Topic>> {
+        let parts = self.tenants().get(prefix.trim_end_matches('.')).into_iter().flat_map(|tenant| &tenant.parts);
+        let others = parts.filter(move |part| part.kind == Kind::Topic && part.is_prefix && part.name != prefix);
+        self.topics_under(prefix).chain(others.flat_map(|part| self.topics_under(&part.name)))
     }
 }

@@ -250,6 +250,9 @@ pub enum MetadataRecord {
     /// Sets the state of the automatic repair.
     #[doc(hidden)]
     Repair(super::Repair),
+    /// Changes a tenant or one of its users.
+    #[doc(hidden)]
+    Tenant(super::TenantRecord),
     /// Records or acknowledges a loss.
     Loss(Loss),
     /// States whether an operator has given one of Tidemark's own topics fewer replicas than it would take.

@@ -30,6 +30,11 @@ impl<K: Ord + Clone, V: Clone + Default + PartialEq> ListedMap<K, V> {
         self.list.get_or_init(|| self.entries.iter().map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 
+    /// Whether neither has changed since one was copied from the other.
+    pub fn is_copy_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.list, &other.list)
+    }
+
     pub fn update(&mut self, key: K, change: impl FnOnce(&mut V)) {
         self.list = Arc::default();
         update(&mut self.entries, key, change);

@@ -154,8 +154,13 @@ pub(super) const LINK: &[BrokerSetting] = &[
          Connecting may take half of this time. With 0, they never wait, and an older image repeats finished work.")
         .valid(Range(0, 600_000)).added_later(),
     setting("tidemark.join.managed", Boolean, Some("false"),
-        "Whether the core may configure the topics, routes, queues and MQTT rules of this site, and what goes up.")
+        "Whether the core may configure the topics, routes, queues, users and MQTT of this site, and read its log. \
+         Unless this is set, a token that replaces a managed machine turns it on.")
         .flag("--managed").added_later(),
+    setting("tidemark.join.certificate", String, None,
+        "The file in which an edge keeps the key and the certificate that its core issues. It is the default of \
+         `ssl.keystore.location`.")
+        .flag("--join-certificate").added_later(),
     super::setting::for_topics("tidemark.link.mirror").added_later(),
     setting("tidemark.link.budget.daily.bytes", Long, Some("-1"),
         "The bytes that an edge's link may carry in a day of UTC, after which only topics with high priority travel. \

@@ -81,6 +81,7 @@ impl Image {
         );
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
         records.extend(self.security.to_records().map(MetadataRecord::Security));
+        records.extend(self.tenants.to_records().map(MetadataRecord::Tenant));
         records.extend(self.defaults.to_records().map(MetadataRecord::Defaults));
         records.extend((self.repair != Default::default()).then(|| MetadataRecord::Repair(self.repair.clone())));
         // Each deleted topic exists for a moment, before another one takes its name.

@@ -58,7 +58,8 @@ const DEFAULTS: u8 = 34;
 const UNDO: u8 = 35;
 const DAMAGED_SLICE: u8 = 36;
 const REPAIR: u8 = 37;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=REPAIR;
+const TENANT: u8 = 38;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=TENANT;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -111,6 +112,7 @@ impl MetadataRecord {
             Self::Defaults(_) => DEFAULTS,
             Self::Undo(_) => UNDO,
             Self::Repair(_) => REPAIR,
+            Self::Tenant(_) => TENANT,
             Self::DamagedSlice(..) => DAMAGED_SLICE,
             Self::CopyBreaks { .. } => COPY_BREAKS,
             Self::CopyOffsets { .. } => COPY_OFFSETS,
@@ -189,6 +191,7 @@ impl MetadataRecord {
             Self::Defaults(record) => record.write(&mut out),
             Self::Undo(record) => record.write(&mut out),
             Self::Repair(repair) => repair.write(&mut out),
+            Self::Tenant(record) => record.write(&mut out),
             Self::DamagedSlice(damaged, has_ended) => {
                 out.blob(&damaged.encode());
                 out.flag(*has_ended);
@@ -364,6 +367,7 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         REMOTE => MetadataRecord::Remote(crate::metadata::RemoteRecord::read(body)?),
         DEFAULTS => MetadataRecord::Defaults(crate::metadata::DefaultsRecord::read(body)?),
         UNDO => MetadataRecord::Undo(crate::metadata::UndoRecord::read(body)?),
+        TENANT => MetadataRecord::Tenant(crate::metadata::TenantRecord::read(body)?),
         REPAIR => MetadataRecord::Repair(crate::metadata::Repair::read(body)?),
         DAMAGED_SLICE => {
             MetadataRecord::DamagedSlice(crate::metadata::DamagedSlice::decode(body.blob()?)?.into(), body.flag()?)

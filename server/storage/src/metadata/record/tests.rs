@@ -315,7 +315,7 @@ fn offset_map(topic_id: Uuid, partition: i32, numbers: [i64; 8]) -> MetadataReco
 }
 
 fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = MetadataRecord> {
-    (id, 0..7, any::<i64>(), any::<bool>()).prop_map(|(id, kind, ms, flag)| {
+    (id, 0..8, any::<i64>(), any::<bool>()).prop_map(|(id, kind, ms, flag)| {
         let file = [("log.retention.ms".to_owned(), ms.to_string())].into();
         let undo = TopicUndo {
             purges: ms as u32,
@@ -353,7 +353,26 @@ fn any_of_lifetimes(id: impl Strategy<Value = Uuid>) -> impl Strategy<Value = Me
                 replaced: [2, 5].into(),
                 vote: (ms < 0).then_some([2, 4]),
             }),
+            6 => MetadataRecord::Tenant(tenant_record(ms, flag)),
             _ => MetadataRecord::Undo(UndoRecord::Forget(id)),
         }
     })
+}
+
+fn tenant_record(number: i64, flag: bool) -> crate::metadata::TenantRecord {
+    use crate::metadata::TenantRecord;
+    match number.rem_euclid(4) {
+        0 => TenantRecord::Set(Box::new(tidemark_wire::tenancy::Tenancy {
+            name: "acme".into(),
+            is_enabled: flag,
+            administrators: vec!["ann".into(), "acme.bob".into()],
+            sites: vec!["plant-7".into()],
+            device_prefix: "hono.".into(),
+            has_plain_mqtt: !flag,
+            sets_retention: number < 0,
+        })),
+        1 => TenantRecord::Remove("acme".into()),
+        2 => TenantRecord::Member("acme.bob".into(), flag),
+        _ => TenantRecord::LoginMark("ann".into(), number),
+    }
 }

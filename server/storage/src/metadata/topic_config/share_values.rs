@@ -50,9 +50,15 @@ fn duration_ms(text: &str) -> Option<i64> {
     Some(total as i64)
 }
 
+/// Whether a topic for dead letters lies in the namespace of its queue, as `acme.dlq` does for `acme.workers`. The queues of
+/// Hono's applications have their tenant's name in the middle.
+fn is_beside(group: &str, topic: &str) -> bool {
+    topic.split_once('.').is_some_and(|(first, _)| group.split('.').rev().skip(1).any(|label| label == first))
+}
+
 /// Checks one value of a group. Keys without a rule here pass.
 #[doc(hidden)]
-pub fn check_share_value(key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), String> {
+pub fn check_share_value(group: &str, key: &str, value: &str, broker: &BrokerDefaults) -> Result<(), String> {
     let (value, prefix) = (value.trim(), broker.fixed.get(PREFIX_KEY).map_or("dlq.", |prefix| prefix.trim()));
     let why = match key {
         "share.auto.offset.reset" if ShareStart::parse(value).is_none() => {
@@ -64,7 +70,7 @@ pub fn check_share_value(key: &str, value: &str, broker: &BrokerDefaults) -> Res
         DEAD_LETTER_TOPIC if !value.is_empty() => match check_topic_name(value) {
             Err(error) => error.to_string(),
             Ok(()) if is_reserved(value) => "The name must not begin with __".to_owned(),
-            Ok(()) if value.starts_with(prefix) => return Ok(()),
+            Ok(()) if value.starts_with(prefix) || is_beside(group, value) => return Ok(()),
             Ok(()) => format!("The name must begin with \"{prefix}\", which is the broker's {PREFIX_KEY}"),
         },
         _ => return Ok(()),

@@ -106,6 +106,13 @@ impl TlsContext {
         self.current.load().identity.certificate().to_vec()
     }
 
+    /// Returns when the first CA above this port's certificate expires, if the stores have any of them.
+    #[doc(hidden)]
+    pub fn issuers_end_ms(&self) -> Option<i64> {
+        let current = self.current.load();
+        current.verifier.issuers_end_ms(&current.identity.certified.cert)
+    }
+
     /// Returns the reasons for which peers may refuse this port's certificate in any of the roles, and what else the
     /// operator should know about the keystore. The expiry of the certificate is not among them.
     pub fn warnings(&self, roles: &[Role], now_ms: i64) -> Vec<String> {
