@@ -8,6 +8,7 @@ use super::{
     describe::Describe,
     init::Init,
     issue::{AddClient, AddNode, Renew},
+    rotate::Rotate,
 };
 use crate::{connect, failure::Failure};
 
@@ -17,6 +18,7 @@ pub(crate) enum CertCommand {
     Node(AddNode),
     Client(AddClient),
     Renew(Renew),
+    Rotate(Rotate),
     Describe(Describe),
 }
 
@@ -27,6 +29,7 @@ impl CertCommand {
             Self::Node(node) => node.run(),
             Self::Client(client) => client.run(),
             Self::Renew(renew) => renew.run(),
+            Self::Rotate(rotate) => rotate.run(),
             Self::Describe(describe) => describe.run(),
         }
     }

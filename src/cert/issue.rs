@@ -45,6 +45,7 @@ pub(crate) struct AddNode {
 impl AddNode {
     pub(super) fn run(self) -> Result<(), Failure> {
         let mut store = Store::open(&self.dir, self.options.days)?;
+        usable_days(&store, self.options.days)?;
         let nodes = &store.manifest.nodes;
         let id = self.id.unwrap_or_else(|| nodes.iter().map(|node| node.id.saturating_add(1)).max().unwrap_or(1));
         if let Some(node) = nodes.iter().find(|node| node.id == id) {
@@ -63,6 +64,20 @@ impl AddNode {
         let text = format!("created {}\n  next: tidemark server --config {config}", node_summary(&node));
         Ok(output::result(self.options.json, &node_object(&store, &node), &text)?)
     }
+}
+
+/// Returns for how many days new certificates work, and warns if their CA ends that early.
+fn usable_days(store: &Store, wanted: u32) -> Result<u32, Failure> {
+    let days = store.usable_days()?;
+    // A new CA has lost a part of its first day.
+    if days + 1 >= wanted {
+        return Ok(wanted);
+    }
+    output::note(&format!(
+        "warning: the CA expires in {days} days, and its certificates stop working then; `tidemark cert rotate --help` shows how to \
+         replace it"
+    ));
+    Ok(days)
 }
 
 pub(super) fn node_object(store: &Store, node: &Node) -> Value {
@@ -118,6 +133,7 @@ fn client_name(name: &str) -> Result<String, String> {
 impl AddClient {
     pub(super) fn run(self) -> Result<(), Failure> {
         let (mut store, name) = (Store::open(&self.dir, self.options.days)?, &self.name);
+        usable_days(&store, self.options.days)?;
         if store.manifest.has_folder(name) || store.dir.join(name).exists() {
             return Err(Failure::new(format!("the name {name} is already used in {}", self.dir.display()))
                 .next("choose another name, or replace the certificate with `tidemark cert renew`"));
@@ -160,6 +176,7 @@ impl Renew {
     pub(super) fn run(self) -> Result<(), Failure> {
         let IssueOptions { days, json } = self.options;
         let store = Store::open(&self.dir, days)?;
+        let days = usable_days(&store, days)?;
         let known: Vec<String> = store.manifest.folders().cloned().collect();
         if let Some(unknown) = self.names.iter().find(|name| !known.contains(name)) {
             return Err(Failure::new(format!("{} has no broker or client named {unknown}", self.dir.display()))

@@ -5,6 +5,7 @@ mod describe;
 mod init;
 mod instructions;
 mod issue;
+mod rotate;
 
 pub(crate) use command::CertCommand;
 pub(crate) use manifest::{Manifest, Node, Ports};

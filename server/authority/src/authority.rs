@@ -6,19 +6,24 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use tidemark_storage::os::clock::Clock;
+use tidemark_tls::Summary;
 
 use super::files;
 use crate::failure::{Failure, shell_word};
 
 pub const CA_DAYS: u32 = 3650;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// The beginning of the names of the CAs that a rotation has made and not finished with.
+pub(super) const NEXT: &str = "next-";
 /// The limit of RFC 5280.
 pub const COMMON_NAME_LEN_MAX: usize = 64;
 
 /// A CA, stored as `NAME.pem` and `NAME-key.pem`.
 pub(super) struct Authority {
-    pub certificate: String,
+    /// The whole days for which it remains valid.
+    pub days_left: i64,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -27,7 +32,8 @@ impl Authority {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         // An old and a new CA are trusted side by side during a rotation, so their subjects must differ.
         let suffix: String = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
-        let mut params = params(&format!("Tidemark {name} {suffix}"), &[], CA_DAYS)?;
+        let kind = name.trim_start_matches(NEXT);
+        let mut params = params(&format!("Tidemark {kind} {suffix}"), &[], CA_DAYS)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         files::write(dir, &format!("{name}-key.pem"), &key.serialize_pem())?;
@@ -48,7 +54,9 @@ impl Authority {
             KeyPair::from_pem(&key).and_then(|key| Issuer::from_ca_cert_pem(&certificate, key)).map_err(|_| {
                 Failure::new(format!("{} or its key is damaged", path.display())).next("restore both from a backup")
             })?;
-        Ok(Self { certificate, issuer })
+        let end_ms = summary(&certificate).map_or(i64::MAX, |summary| summary.validity_ms[1]);
+        let days_left = end_ms.saturating_sub(Clock::system().wall_ms()).div_euclid(DAY.as_millis() as i64);
+        Ok(Self { days_left, issuer })
     }
 
     /// Returns a new private key and its certificate as one PEM text.
@@ -67,6 +75,11 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         Ok(key.serialize_pem() + &params.signed_by(&key, &self.issuer).map_err(failed)?.pem())
     }
+}
+
+/// Reads the first certificate in a PEM text.
+pub(super) fn summary(pem: &str) -> Option<Summary> {
+    Summary::of(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?)
 }
 
 fn params(common_name: &str, hosts: &[String], days: u32) -> Result<CertificateParams, Failure> {

@@ -17,7 +17,7 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 }
 
 /// Replaces a file atomically, so that a running broker never loads half of a certificate.
-pub(super) fn write(dir: &Path, name: &str, text: &str) -> Result<(), Failure> {
+pub fn write(dir: &Path, name: &str, text: &str) -> Result<(), Failure> {
     let (path, temporary) = (dir.join(name), dir.join(format!(".{name}.{}.tmp", std::process::id())));
     let replace = || -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
@@ -35,6 +35,10 @@ pub(super) fn write(dir: &Path, name: &str, text: &str) -> Result<(), Failure> {
         let _ = fs::remove_file(&temporary);
         Failure::new(format!("cannot write {}: {cause}", path.display()))
     })
+}
+
+pub(super) fn remove(path: &Path) -> Result<(), Failure> {
+    fs::remove_file(path).map_err(|cause| Failure::new(format!("cannot remove {}: {cause}", path.display())))
 }
 
 /// Waits for an exclusive lock on a directory. Dropping the result releases it.

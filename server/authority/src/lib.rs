@@ -1,7 +1,7 @@
 //! A small certificate authority for one cluster. The crate is not offered to other programs.
 //!
 //! `manifest` lists the cluster's brokers and clients, `authority` signs certificates, `templates` builds the settings
-//! files, and `store` writes all of it into a directory. `running` reads the manifest from an existing cluster, with
+//! files, and `store` writes all of it into a directory. `rotation` replaces the CAs. `running` reads the manifest from an existing cluster, with
 //! `current` and `aliases`, and `migration` takes over its settings.
 
 #[doc(hidden)]
@@ -16,6 +16,8 @@ pub mod files;
 pub mod manifest;
 #[doc(hidden)]
 pub mod migration;
+#[doc(hidden)]
+pub mod rotation;
 #[doc(hidden)]
 pub mod running;
 #[doc(hidden)]

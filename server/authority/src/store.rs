@@ -7,7 +7,7 @@ use std::{
 
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 
-use super::{Manifest, Node, authority::Authority, files, templates};
+use super::{Manifest, Node, authority::Authority, files, rotation, templates};
 use crate::failure::Failure;
 
 pub const DEFAULT_DAYS: u32 = 730;
@@ -24,9 +24,9 @@ pub struct Store {
     pub dir: PathBuf,
     pub manifest: Manifest,
     /// Signs the certificates of listeners and clients.
-    ca: Authority,
+    pub(super) ca: Authority,
     /// Signs only the certificates that brokers show each other, so a client can never pose as a broker.
-    peer_ca: Authority,
+    pub(super) peer_ca: Authority,
     days: u32,
     _lock: File,
 }
@@ -46,7 +46,7 @@ impl Store {
         store.manifest.nodes.clone_from(&manifest.nodes);
         manifest.nodes.iter().try_for_each(|node| store.write_node(node))?;
         store.add_client(ADMIN, None)?;
-        files::write(dir, "ca.pem", &store.ca.certificate)?;
+        files::write(dir, "ca.pem", &store.trusted("ca")?)?;
         if manifest.nodes.iter().any(|node| node.listener(node.ports.sasl).is_some()) {
             files::write(dir, EXAMPLE_FILE, &templates::password_client(manifest, &store.dir))?;
         }
@@ -63,8 +63,20 @@ impl Store {
         let manifest = serde_json::from_str(&files::read(&path)?).map_err(|cause| {
             Failure::new(format!("{} is damaged: {cause}", path.display())).next("restore it from a backup")
         })?;
-        let (ca, peer_ca) = (Authority::load(&ca_dir, "ca")?, Authority::load(&ca_dir, "peer-ca")?);
+        let [ca, peer_ca] = rotation::signers(&ca_dir)?;
         Ok(Self { dir: dir.canonicalize()?, manifest, ca, peer_ca, days, _lock })
+    }
+
+    /// Returns for how many days a new certificate works, which is no longer than its CA does.
+    ///
+    /// # Errors
+    /// A CA has less than a day left.
+    pub fn usable_days(&self) -> Result<u32, Failure> {
+        match self.ca.days_left.min(self.peer_ca.days_left) {
+            ..1 => Err(Failure::new(format!("a CA in {} has expired, or does so within a day", self.dir.display()))
+                .next("`tidemark cert rotate --help` shows how to replace the CAs")),
+            days_left => Ok(days_left.min(self.days.into()) as u32),
+        }
     }
 
     /// Writes the folder of a broker. It replaces an earlier broker with the same id in the manifest.
@@ -78,7 +90,7 @@ impl Store {
     pub fn add_client(&mut self, name: &str, install_dir: Option<&Path>) -> Result<(), Failure> {
         let dir = self.dir.join(name);
         self.issue_client(name)?;
-        files::write(&dir, "ca.pem", &self.ca.certificate)?;
+        files::write(&dir, "ca.pem", &self.trusted("ca")?)?;
         let settings = templates::certificate_client(&self.manifest, name, &absolute(install_dir.unwrap_or(&dir))?);
         files::write(&dir, CLIENT_FILE, &settings)?;
         self.manifest.clients.push(name.to_owned());
@@ -101,8 +113,8 @@ impl Store {
     fn write_node(&self, node: &Node) -> Result<(), Failure> {
         let dir = self.dir.join(&node.folder);
         self.issue_node(node)?;
-        files::write(&dir, "ca.pem", &self.ca.certificate)?;
-        files::write(&dir, "peer-ca.pem", &self.peer_ca.certificate)?;
+        files::write(&dir, "ca.pem", &self.trusted("ca")?)?;
+        files::write(&dir, "peer-ca.pem", &self.trusted("peer-ca")?)?;
         if node.current_settings.has_security() {
             return Ok(());
         }
