@@ -45,6 +45,11 @@ const RETRIES_QUIET_MAX: Duration = Duration::from_secs(5);
 const RETRY_NOTE_INTERVAL: Duration = Duration::from_secs(20);
 
 impl Bootstrap {
+    /// Whether the connections to a cluster use TLS, or stay on this machine.
+    pub(crate) fn protects_passwords(&self, cluster: &tidemark_client::admin::ClusterDescription) -> bool {
+        self.config().security().uses_tls() || cluster.brokers.iter().all(|broker| address::is_loopback(&broker.host))
+    }
+
     /// Uses the given addresses, for commands that have their own options for them.
     pub(crate) fn of(bootstrap: Vec<String>) -> Self {
         Self { bootstrap, client_config: None }

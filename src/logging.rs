@@ -32,6 +32,20 @@ pub(crate) enum LogFormat {
     Json,
 }
 
+/// Writes to stderr, and to the lines that an edge keeps for its core.
+struct Log;
+
+impl std::io::Write for Log {
+    fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
+        tidemark_system::recent_log::add(event);
+        std::io::stderr().write_all(event).map(|()| event.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Sets up logging for a broker. The result changes the levels at run time.
 pub(crate) fn for_server(filter: &str, format: LogFormat) -> Result<Loggers, Failure> {
     // openraft logs every step at the info level and reports a deleted Raft group as an error, while its callers
@@ -41,7 +55,7 @@ pub(crate) fn for_server(filter: &str, format: LogFormat) -> Result<Loggers, Fai
         Failure::new(format!("--log {filter}: {cause}"))
             .next("write a level (error, warn, info, debug, trace) or a filter such as info,tidemark_server::net=debug")
     })?;
-    let events = fmt::layer::<Registry>().with_writer(std::io::stderr);
+    let events = fmt::layer::<Registry>().with_writer(|| Log);
     let events = match format {
         LogFormat::Text => events.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).boxed(),
         LogFormat::Json => events.json().flatten_event(true).boxed(),

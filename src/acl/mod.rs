@@ -5,3 +5,4 @@ mod rule;
 mod tenant;
 
 pub(crate) use command::AclCommand;
+pub(crate) use rule::Rule;

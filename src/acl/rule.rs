@@ -21,7 +21,7 @@ const OPERATIONS: &str = "produce, consume, read, write, create, delete, alter, 
                           cluster-action, idempotent-write or all";
 
 #[derive(Debug, Args)]
-pub(super) struct Rule {
+pub(crate) struct Rule {
     /// A user name, the subject of a certificate such as CN=billing, or '*' for all users
     #[arg(value_parser = user_name)]
     user: String,

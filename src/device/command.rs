@@ -20,6 +20,14 @@ Only the password goes to stdout, and it cannot be shown again. The device logs 
 
 With --json:
   {\"tenant\":\"acme\",\"device\":\"pump-1\",\"user\":\"pump-1@acme\",\"password\":\"3f9c…\"}";
+const MOVE: &str = "\
+Examples:
+  tidemark device move acme pump-1 plant-8
+
+The device keeps its password. Commands that wait at its former edge are not moved.
+
+With --json:
+  {\"tenant\":\"acme\",\"device\":\"pump-1\",\"moved\":true}";
 const PASSWORD: &str = "\
 Examples:
   tidemark device password acme pump-1
@@ -69,6 +77,17 @@ pub(crate) enum DeviceCommand {
         /// A gateway that may act for the device; may be repeated
         #[arg(long, value_name = "GATEWAY", value_parser = id)]
         via: Vec<String>,
+        /// The edge at which the device logs in [default: the tenant's first]
+        #[arg(long)]
+        edge: Option<String>,
+    },
+    /// Lets a device log in at another edge of its tenant
+    #[command(after_help = MOVE)]
+    Move {
+        #[command(flatten)]
+        named: Named,
+        /// The edge
+        edge: String,
     },
     Import(Import),
     /// Lists the devices of a tenant with their last contact
@@ -110,7 +129,14 @@ pub(crate) struct Named {
 impl DeviceCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         match self {
-            Self::Create { named, via } => named.give_password(Some(via)),
+            Self::Create { named, via, edge } => named.give_password(Some((via, edge))),
+            Self::Move { named: Named { tenant, device, access }, edge } => {
+                let registry = access.connect()?;
+                registry.require_edge(&tenant, &edge)?;
+                registry
+                    .edit(["devices", &tenant, &device], &[], &mut |spec| spec["ext"]["edge"] = edge.clone().into())?;
+                registry.report(&tenant, Some(&device), "moved")
+            }
             Self::Password(named) => named.give_password(None),
             Self::Import(import) => import.run(),
             Self::Command(send) => send.run(),
@@ -123,17 +149,21 @@ impl DeviceCommand {
 }
 
 impl Named {
-    /// A new device has `via`.
-    fn give_password(&self, via: Option<Vec<String>>) -> Result<(), Failure> {
+    /// A new device has its gateways and its edge.
+    fn give_password(&self, new: Option<(Vec<String>, Option<String>)>) -> Result<(), Failure> {
         let (Self { tenant, device, access }, (password, secret)) = (self, generate_password().map_err(Failure::new)?);
         let (registry, mut credential) = (access.connect()?, password_credential(&auth_id(device), secret));
-        if let Some(via) = via {
+        if let Some((via, edge)) = new {
             for gateway in
                 via.iter().filter(|id| registry.call("GET", ["devices", tenant, id], &[], &Value::Null).is_err())
             {
                 output::note(&format!("The gateway {gateway} is not registered yet."));
             }
-            let entry = json!([{"id": device, "device": {"via": (!via.is_empty()).then_some(via)}, "credentials": [credential]}]);
+            let mut entry = json!([{"id": device, "device": {"via": (!via.is_empty()).then_some(via)}, "credentials": [credential]}]);
+            if let Some(edge) = edge {
+                registry.require_edge(tenant, &edge)?;
+                entry[0]["device"]["ext"]["edge"] = edge.into();
+            }
             registry.call("POST", ["imports", tenant, ""], &[], &entry)?;
         } else {
             registry.edit(["credentials", tenant, device], &[], &mut |all| {
@@ -166,12 +196,14 @@ impl Named {
 fn list(tenant: &str, access: &Access) -> Result<(), Failure> {
     let registry = access.connect()?;
     let devices = registry.list(Some(tenant))?;
-    match devices.first().map(|first| first["edge"].as_str()) {
-        None => output::note(&format!("The tenant has no devices. `tidemark device create {tenant} NAME` adds one.")),
-        Some(Some(edge)) => output::note(&format!(
-            "The devices log in at the edge {edge}. The same command shows their last contact there."
-        )),
-        Some(None) => {}
+    let edges = std::collections::BTreeSet::from_iter(devices.iter().filter_map(|one| one["edge"].as_str()));
+    if devices.is_empty() {
+        output::note(&format!("The tenant has no devices. `tidemark device create {tenant} NAME` adds one."));
+    } else if !edges.is_empty() {
+        let edges = Vec::from_iter(edges).join(" or ");
+        output::note(&format!(
+            "The devices log in at the edge {edges}. The same command shows their last contact there."
+        ));
     }
     let row = |one: Value| (one.clone(), ["id", "enabled", "last-contact", "via"].map(|name| cell(&one[name])));
     Ok(output::list(registry.json, ["DEVICE", "ENABLED", "LAST-CONTACT", "VIA"], devices.into_iter().map(row))?)

@@ -1,6 +1,7 @@
 //! `tidemark tenant` and `tidemark device`. `registry` calls the broker's management API for both.
 
 mod command;
+mod holdings;
 mod import;
 mod registry;
 mod send;

@@ -170,9 +170,19 @@ impl Registry {
         ids.into_iter().filter_map(|id| get(&id).map(|found| found.map(|_| id)).transpose()).collect()
     }
 
+    /// A device that names another edge would log in at the tenant's first.
+    pub fn require_edge(&self, tenant: &str, edge: &str) -> Result<(), Failure> {
+        let has_edge = |own: &Value| own["edges"].as_array().is_some_and(|all| all.iter().any(|one| one == edge));
+        self.list(None)?.iter().any(|own| own["id"] == tenant && has_edge(own)).then_some(()).ok_or_else(|| {
+            Failure::new(format!("{edge} is not an edge of the tenant {tenant}"))
+                .next(format!("`tidemark tenant set {tenant} --add-edge {edge}` adds it"))
+        })
+    }
+
     fn note_edge(&self, tenant: &str) {
         let tenants = self.list(None).unwrap_or_default();
-        if let Some(edge) = tenants.iter().find(|one| one["id"] == tenant).and_then(|one| one["edge"].as_str()) {
+        if let Some(own) = tenants.iter().find(|one| one["id"] == tenant && one["edge"].is_string()) {
+            let edge = cell(own.get("edges").unwrap_or(&own["edge"]));
             output::note(&format!(
                 "The change takes effect at {edge} when its link has carried it; `tidemark edge list` shows the link."
             ));

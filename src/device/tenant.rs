@@ -6,7 +6,10 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 use tidemark_assembly::byte_rate::bytes_per_second;
 
-use super::registry::{Access, cell, id};
+use super::{
+    holdings::{self, Delete},
+    registry::{Access, cell, id},
+};
 use crate::{failure::Failure, output, quota::parse_size, time, user::user_name};
 
 const CREATE: &str = "\
@@ -15,7 +18,7 @@ Examples:
   tidemark tenant create acme --user acme-app --quota 5MB
   tidemark tenant create acme --edge plant-7
 
-With --user, that user manages the tenant's devices, uses its topics, and owns the topics and groups that begin with \
+With --user, that user is its administrator: it manages the devices and the users whose names begin with `acme.`, uses its topics, and owns the topics and groups that begin with \
 `acme.`. Such a tenant gets 10MB a second, 100 partitions, 100GB, 10000 devices and 2000 connections by default.
 
 With --json:
@@ -24,8 +27,9 @@ const SET: &str = "\
 Examples:
   tidemark tenant set acme --max-devices 50000
   tidemark tenant set acme --enabled false
+  tidemark tenant set acme --add-edge plant-8 --add-administrator acme.bob
 
-Disabling a tenant ends the connections of its devices.
+Disabling a tenant ends the connections of its devices and its users.
 
 With --json:
   {\"tenant\":\"acme\",\"changed\":true}";
@@ -34,17 +38,9 @@ Examples:
   tidemark tenant list
 
 With --json:
-  {\"id\":\"acme\",\"enabled\":true,\"user\":null,\"edge\":null,\"from-core\":false,\"devices\":12}
+  {\"id\":\"acme\",\"enabled\":true,\"user\":null,\"edge\":null,\"from-core\":false,\"administrators\":[],\"edges\":[],\"devices\":12}
   {\"id\":\"shop\",\"registration-limits\":{\"max-devices\":10000},\"resource-limits\":{\"max-connections\":2000},\
-\"enabled\":true,\"user\":\"shop-app\",\"edge\":null,\"from-core\":false,\"devices\":3}";
-const DELETE: &str = "\
-Examples:
-  tidemark tenant delete acme
-
-The tenant's devices, credentials and ACLs are deleted without a confirmation. Its topics stay.
-
-With --json:
-  {\"tenant\":\"acme\",\"deleted\":true}";
+\"enabled\":true,\"user\":\"shop-app\",\"edge\":null,\"from-core\":false,\"administrators\":[\"shop-app\"],\"edges\":[],\"devices\":3}";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TenantCommand {
@@ -63,15 +59,16 @@ pub(crate) enum TenantCommand {
     /// Lists the tenants
     #[command(after_help = LIST)]
     List(Access),
-    /// Deletes a tenant with its devices
-    #[command(after_help = DELETE)]
-    Delete {
+    /// Shows all that a tenant has, with its limits and their use
+    #[command(after_help = holdings::DESCRIBE)]
+    Describe {
         /// The tenant's id
         #[arg(value_parser = id)]
         tenant: String,
         #[command(flatten)]
         access: Access,
     },
+    Delete(Delete),
 }
 
 fn quota(text: &str) -> Result<i64, String> {
@@ -83,9 +80,21 @@ pub(crate) struct Change {
     /// The tenant's id
     #[arg(value_parser = id)]
     tenant: String,
-    /// The user who manages the tenant's devices and owns its prefix; a tenant keeps its first user
+    /// The user who manages the tenant's devices and owns its prefix
     #[arg(long, value_name = "NAME", value_parser = user_name)]
     user: Option<String>,
+    /// A further administrator; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = user_name)]
+    add_administrator: Vec<String>,
+    /// An administrator that loses its rights; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = user_name)]
+    remove_administrator: Vec<String>,
+    /// A further edge at which devices log in; may be repeated
+    #[arg(long, value_name = "EDGE")]
+    add_edge: Vec<String>,
+    /// An edge at which no device logs in any more; its topics stay the tenant's; may be repeated
+    #[arg(long, value_name = "EDGE")]
+    remove_edge: Vec<String>,
     /// The bytes per second on each broker, for the devices and for the user, such as 5MB or 10Mbit
     #[arg(long, value_name = "RATE", value_parser = quota)]
     quota: Option<i64>,
@@ -96,7 +105,7 @@ pub(crate) struct Change {
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     disk: Option<i64>,
     /// Give the user the topics that already have the prefix, or that an earlier tenant with this id has left
-    #[arg(long, requires = "user")]
+    #[arg(long)]
     adopt: bool,
     /// The most devices, or -1 for no limit
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
@@ -129,7 +138,10 @@ impl TenantCommand {
                     output::note("There are no tenants. `tidemark tenant create NAME` adds one.");
                 }
                 let row = |one: Value| {
-                    (one.clone(), ["id", "enabled", "devices", "user", "edge"].map(|name| cell(&one[name])))
+                    let has_several = |name: &str| one[name].as_array().is_some_and(|all| all.len() > 1);
+                    let [user, edge] = [("administrators", "user"), ("edges", "edge")]
+                        .map(|(all, first)| if has_several(all) { all } else { first });
+                    (one.clone(), ["id", "enabled", "devices", user, edge].map(|name| cell(&one[name])))
                 };
                 Ok(output::list(
                     registry.json,
@@ -137,14 +149,8 @@ impl TenantCommand {
                     tenants.into_iter().map(row),
                 )?)
             }
-            Self::Delete { tenant, access } => {
-                let registry = access.connect()?;
-                registry.call("DELETE", ["tenants", &tenant, ""], &[], &Value::Null)?;
-                output::note(
-                    "The tenant's topics stay, and a new tenant with the same id would get them. `tidemark topic delete` removes them.",
-                );
-                registry.report(&tenant, None, "deleted")
-            }
+            Self::Describe { tenant, access } => holdings::describe(&tenant, &access),
+            Self::Delete(delete) => delete.run(),
         }
     }
 }
@@ -167,7 +173,7 @@ impl Change {
     fn run(&self, is_new: bool, edge: Option<&str>) -> Result<(), Failure> {
         let [quota, partitions, disk] =
             [self.quota, self.partitions, self.disk].map(|number| number.map(|number| number.to_string()));
-        let parameters = [
+        let mut parameters = vec![
             ("user", self.user.as_deref()),
             ("edge", edge),
             ("quota", quota.as_deref()),
@@ -175,6 +181,14 @@ impl Change {
             ("disk", disk.as_deref()),
             ("adopt", self.adopt.then_some("true")),
         ];
+        for (name, values) in [
+            ("add-administrator", &self.add_administrator),
+            ("remove-administrator", &self.remove_administrator),
+            ("add-edge", &self.add_edge),
+            ("remove-edge", &self.remove_edge),
+        ] {
+            parameters.extend(values.iter().map(|value| (name, Some(value.as_str()))));
+        }
         let (registry, path, mut spec) = (self.access.connect()?, ["tenants", &self.tenant, ""], Value::Null);
         self.apply(&mut spec);
         if is_new {
@@ -185,7 +199,7 @@ impl Change {
         } else {
             registry.edit(path, &parameters, &mut |spec| self.apply(spec))?;
         }
-        if let Some(user) = self.user.as_ref().filter(|user| registry.lacks_password(user)) {
+        for user in self.user.iter().chain(&self.add_administrator).filter(|user| registry.lacks_password(user)) {
             output::note(&format!(
                 "The user {user} has no password. Unless it logs in otherwise, `tidemark user create {user}` gives it one."
             ));

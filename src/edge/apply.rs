@@ -8,9 +8,12 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
+use tidemark_assembly::managed::users;
 use tidemark_link::{
     Operator,
-    settings::{Document, FirstSites, SettingsChange, SettingsPlan, SettingsRequest, SettingsState, SiteSettings},
+    settings::{
+        Document, FirstSites, HELD, SettingsChange, SettingsPlan, SettingsRequest, SettingsState, SiteSettings,
+    },
 };
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +26,7 @@ Examples:
   tidemark edge apply bakeries.toml --yes
   tidemark edge apply bakeries.toml --yes --first 3  three sites first; the others follow if these work
 
-The file selects sites by their labels, and has sections for topics, routes, queues, mqtt and link:
+The file selects sites by their labels, and has sections for topics, routes, queues, users, bridges, mqtt and link:
   select = { kind = \"bakery\" }
   [topics.sensors]
   config = { \"retention.ms\" = \"2592000000\" }
@@ -59,7 +62,7 @@ pub(crate) struct Rollout {
     /// Make the change; without this, the command only prints its plan
     #[arg(long, short)]
     yes: bool,
-    /// Give the change to this many sites first, or to these; it stops spreading if one of them fails
+    /// Give the change to this many sites first, or to these; it stops spreading if one of them fails or gets a new problem
     #[arg(long, value_name = "N|EDGE,…", value_parser = first_sites)]
     first: Option<FirstSites>,
     /// How long the first sites must work with the change [default: 30s]
@@ -87,7 +90,21 @@ impl Apply {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let name =
             self.name.unwrap_or_else(|| self.file.file_stem().unwrap_or_default().to_string_lossy().into_owned());
-        self.rollout.run(name, SettingsChange::Put(super::document::read(&self.file)?)).await
+        let mut document = super::document::read(&self.file)?;
+        if document.settings.values().all(|values| !values.contains_key(users::PASSWORD)) {
+            return self.rollout.run(name, SettingsChange::Put(document)).await;
+        }
+        let cluster = self.rollout.shared.operator().await?.0.admin().describe_cluster().await?;
+        if !self.rollout.shared.bootstrap.protects_passwords(&cluster) {
+            return Err(Failure::new("the passwords would cross the network unencrypted")
+                .next("connect with TLS: --client-config certs/admin/client.properties"));
+        }
+        for (item, values) in &mut document.settings {
+            if let Some((user, password)) = item.strip_prefix("users.").zip(values.get_mut(users::PASSWORD)) {
+                *password = users::salted(&cluster.cluster_id, user, password);
+            }
+        }
+        self.rollout.run(name, SettingsChange::PutWithSecrets(document)).await
     }
 }
 
@@ -265,6 +282,12 @@ fn conclude(name: &str, SettingsPlan { after, sites, .. }: &SettingsPlan) -> Res
     let spread = if after.first_sites.is_some() { ", so it does not spread until it succeeds there" } else { "" };
     if failed.is_empty() {
         return Ok(());
+    }
+    if sites.values().flat_map(|own| &own.failures).any(|failure| failure.contains(HELD)) {
+        return Err(Failure::new(format!("the change is held at {failed}")).next(format!(
+            "apply a corrected file, or run `tidemark edge settings rollback {name} --yes`; if the problem has another cause, \
+             repeat the command with --all in the place of --first"
+        )));
     }
     Err(Failure::new(format!("the change has failed at {failed}{spread}"))
         .next(format!("the sites keep trying, and `tidemark edge list --state failed` shows those that still fail; if the cause is in \

@@ -11,11 +11,11 @@ use std::{
 use clap::{ArgGroup, Args};
 use indicatif::DecimalBytes;
 use serde_json::json;
-use tidemark_link::{Change, ErrorKind, Invitation, Limits, Overview, settings::Labels};
+use tidemark_link::{Change, ErrorKind, Invitation, Limits, Overview, Token, settings::Labels};
 
 use super::{
     apply::{REVERTED, named},
-    command::{AnyEdge, OneEdge},
+    command::{AnyEdge, OneEdge, Shared},
     deletions,
 };
 use crate::{failure::Failure, key_value::key_value, output, quota, time};
@@ -34,9 +34,17 @@ const SET_EXAMPLES: &str = "\
 Examples:
   tidemark edge set plant-7 --disk 500GB --partitions 200
   tidemark edge set plant-7 --label kind=bakery --label trial=    sets one label, and removes another
+  tidemark edge set plant-7 --host mqtt.plant-7.example,10.7.0.2  for a site with --join-certificate
 
 A lower limit deletes nothing. With --json:
   {\"edge\":\"plant-7\",\"limits\":{\"partitions\":200,\"disk_bytes\":500000000000},\"labels\":{}}";
+
+pub(super) const CA_EXAMPLES: &str = "\
+Examples:
+  tidemark edge ca > sites-ca.pem
+
+The first `tidemark edge set NAME --host HOST` creates the CA. With --json:
+  {\"certificate\":\"-----BEGIN CERTIFICATE-----…\"}";
 
 pub(super) const ROTATE_EXAMPLES: &str = "\
 Examples:
@@ -71,6 +79,9 @@ struct SiteOptions {
     /// A label by which `edge apply` selects the edge; may be repeated, and an empty value removes it
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = key_value)]
     label: Vec<(String, String)>,
+    /// The host names and IP addresses for which the core issues the edge's certificate; `none` removes them
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
+    host: Vec<String>,
     /// Change the labels even if the edge thereby loses settings
     #[arg(long, alias = "yes", short_alias = 'y', requires = "label")]
     force: bool,
@@ -112,6 +123,19 @@ impl SiteOptions {
             named(&site.documents)
         ))
         .next("nothing was changed; add --force to do this"))
+    }
+
+    async fn grant_hosts(&self, name: &str, shared: &Shared) -> Result<(), Failure> {
+        if !self.host.is_empty() {
+            let hosts = self.host.iter().map(|host| host.trim().to_ascii_lowercase()).filter(|host| host != "none");
+            output::note(&match shared.operator().await?.hosts(name, Some(hosts.collect())).await?.join(", ") {
+                none if none.is_empty() => {
+                    format!("{name} gets no further certificate; its last one stays valid until it expires")
+                }
+                all => format!("{name} gets a certificate for {all}; `tidemark edge ca` prints its CA"),
+            });
+        }
+        Ok(())
     }
 
     /// A core of release 0.1.1 ignores labels.
@@ -171,6 +195,7 @@ impl Admit {
             labels: self.site.labels(),
         };
         self.site.check_labels(&shared.operator().await?.admit(invitation, self.fingerprint).await?)?;
+        self.site.grant_hosts(&name, &shared).await?;
         let text = format!("the edge {name} is admitted, and connects with its next attempt, within 10 minutes");
         Ok(output::result(shared.json, &json!({ "edge": name, "admitted": true }), &text)?)
     }
@@ -217,6 +242,7 @@ impl Invite {
         let overview = shared.change(Change::Invite(invitation)).await?;
         let Overview { token, mut edges, .. } = self.site.check_labels(&overview).map(|()| overview)?;
         let (token, edge) = token.zip(edges.pop()).ok_or_else(|| Failure::new("the edge was removed meanwhile"))?;
+        self.site.grant_hosts(&name, &shared).await?;
         if let Some(file) = &mut file {
             writeln!(file, "{token}")?;
             return Ok(output::print_line(&format!("the file now has the token of {name}"))?);
@@ -228,8 +254,11 @@ impl Invite {
         )?;
         if !shared.json {
             let until = edge.token_expires_ms.map(time::format).unwrap_or_default();
+            let managed = if Token::parse(&token)?.expects_managed_site() { " --managed" } else { "" };
+            let has_hosts = shared.operator().await?.hosts(&name, None).await.is_ok_and(|hosts| !hosts.is_empty());
+            let certificate = if has_hosts { " --join-certificate FILE" } else { "" };
             output::note(&format!(
-                "the token works once, until {until}; at the edge, run `tidemark server --join TOKEN`"
+                "the token works once, until {until}; at the edge, run `tidemark server --join TOKEN{managed}{certificate}`"
             ));
             output::note(&format!("{name} may have {}", shown_limits(edge.limits)));
         }
@@ -247,9 +276,9 @@ fn open_token_file(path: &Path) -> Result<File, Failure> {
         .map_err(|cause| Failure::new(format!("{}: {cause}", path.display())))
 }
 
-/// Changes the labels of an edge, and what it may store in the core
+/// Changes the labels and the host names of an edge, and what it may store in the core
 #[derive(Debug, Args)]
-#[command(after_help = SET_EXAMPLES, group = ArgGroup::new("limit").args(["partitions", "disk", "label"]).required(true).multiple(true))]
+#[command(after_help = SET_EXAMPLES, group = ArgGroup::new("limit").args(["partitions", "disk", "label", "host"]).required(true).multiple(true))]
 pub(crate) struct Set {
     #[command(flatten)]
     site: SiteOptions,
@@ -261,6 +290,7 @@ impl Set {
     pub(super) async fn run(self) -> Result<(), Failure> {
         self.site.check_documents(&self.edge).await?;
         let OneEdge { name, shared } = self.edge;
+        self.site.grant_hosts(&name, &shared).await?;
         if !self.site.label.is_empty() {
             shared.operator().await?.label(name.clone(), self.site.labels()).await?;
         }
@@ -277,6 +307,11 @@ impl Set {
             &format!("{name} may have {}{labelled}", shown_limits(limits)),
         )?)
     }
+}
+
+pub(super) async fn print_authority(shared: Shared) -> Result<(), Failure> {
+    let certificate = shared.operator().await?.authority().await?;
+    Ok(output::result(shared.json, &json!({ "certificate": certificate }), certificate.trim_end())?)
 }
 
 pub(super) async fn rotate(AnyEdge { name, shared }: AnyEdge) -> Result<(), Failure> {

@@ -27,6 +27,10 @@ pub(crate) enum EdgeCommand {
     /// Shows everything about one edge; at an edge, its own link
     #[command(after_help = list::STATUS_EXAMPLES, alias = "describe")]
     Status(AnyEdge),
+    Logs(super::logs::Logs),
+    /// Prints the certificate of the CA that signs those of the edges, for devices to trust
+    #[command(after_help = change::CA_EXAMPLES)]
+    Ca(Shared),
     Apply(Apply),
     /// Lists, takes back and removes the settings that `apply` has stored
     #[command(subcommand)]
@@ -53,7 +57,7 @@ pub(crate) struct Shared {
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
-    bootstrap: Bootstrap,
+    pub bootstrap: Bootstrap,
 }
 
 #[derive(Debug, Args)]
@@ -83,6 +87,8 @@ impl EdgeCommand {
             Self::Service(service) => connect::run(service.run()),
             Self::Apply(apply) => connect::run(apply.run()),
             Self::Settings(settings) => connect::run(settings.run()),
+            Self::Logs(logs) => connect::run(logs.run()),
+            Self::Ca(shared) => connect::run(change::print_authority(shared)),
             Self::Set(set) => connect::run(set.run()),
             Self::Rotate(edge) => connect::run(change::rotate(edge)),
             Self::Revoke(edge) => connect::run(change::revoke(edge)),

@@ -23,12 +23,12 @@ use toml::{
 
 use crate::{failure::Failure, filter_options::read_proto, queue, quota};
 
-type Values = BTreeMap<String, String>;
-type Node<'a> = &'a Spanned<DeValue<'a>>;
+pub(super) type Values = BTreeMap<String, String>;
+pub(super) type Node<'a> = &'a Spanned<DeValue<'a>>;
 /// The byte at which it is, and its text.
-type Mistake = (usize, String);
+pub(super) type Mistake = (usize, String);
 
-fn at<T: Display>(node: Node<'_>) -> impl Fn(T) -> Mistake {
+pub(super) fn at<T: Display>(node: Node<'_>) -> impl Fn(T) -> Mistake {
     move |cause| (node.span().start, cause.to_string())
 }
 
@@ -49,14 +49,14 @@ pub(crate) fn read(path: &Path) -> Result<Document, Failure> {
     )
 }
 
-fn entries<'a>(node: Node<'a>) -> Result<impl Iterator<Item = (&'a str, Node<'a>)>, Mistake> {
+pub(super) fn entries<'a>(node: Node<'a>) -> Result<impl Iterator<Item = (&'a str, Node<'a>)>, Mistake> {
     let table =
         node.get_ref().as_table().ok_or("a table is needed here, such as { name = \"value\" }").map_err(at(node))?;
     Ok(table.iter().map(|(name, value)| (&**name.get_ref(), value)))
 }
 
 /// Returns the entries of a table whose keys are fixed, in the spelling of `known`.
-fn fields<'a, 'k>(node: Node<'a>, known: &[&'k str]) -> Result<BTreeMap<&'k str, Node<'a>>, Mistake> {
+pub(super) fn fields<'a, 'k>(node: Node<'a>, known: &[&'k str]) -> Result<BTreeMap<&'k str, Node<'a>>, Mistake> {
     let mut found = BTreeMap::new();
     for (name, value) in entries(node)? {
         let advice =
@@ -71,7 +71,7 @@ fn fields<'a, 'k>(node: Node<'a>, known: &[&'k str]) -> Result<BTreeMap<&'k str,
     Ok(found)
 }
 
-fn text(node: Node<'_>) -> Result<String, Mistake> {
+pub(super) fn text(node: Node<'_>) -> Result<String, Mistake> {
     match node.get_ref() {
         DeValue::String(text) => Ok(text.replace("\r\n", "\n").trim().to_owned()),
         DeValue::Integer(number) => {
@@ -84,7 +84,7 @@ fn text(node: Node<'_>) -> Result<String, Mistake> {
     }
 }
 
-fn one_or_more<'a>(node: Node<'a>) -> Vec<Node<'a>> {
+pub(super) fn one_or_more<'a>(node: Node<'a>) -> Vec<Node<'a>> {
     node.get_ref().as_array().map_or(vec![node], |all| all.iter().collect())
 }
 
@@ -95,8 +95,10 @@ fn one_of(node: Node<'_>, [first, second]: [&str; 2]) -> Result<String, Mistake>
 }
 
 fn document(root: Node<'_>, path: &Path) -> Result<Document, Mistake> {
-    let (sections, mut document) =
-        (fields(root, &["select", "topics", "routes", "queues", "mqtt", "link"])?, Document::default());
+    let (sections, mut document) = (
+        fields(root, &["select", "topics", "routes", "queues", "users", "bridges", "mqtt", "link"])?,
+        Document::default(),
+    );
     if !sections.contains_key("select") {
         return Err(at(root)(
             "the file must begin with its sites, as in select = { kind = \"bakery\" }; select = {} stands for all",
@@ -128,6 +130,8 @@ fn add(document: &mut Document, (section, name): (&str, &str), node: Node<'_>, p
         "topics" => check_topic(name).map_err(at(node)).and_then(|()| topic(node))?,
         "queues" if name.is_empty() => return Err(at(node)("a queue needs a name")),
         "queues" => queue(node)?,
+        "users" => super::logins::user(name, node, path)?,
+        "bridges" => super::logins::bridge(node, path)?,
         _ => route(name, node, path)?,
     };
     let mut reached = Vec::from_iter(values.get("to").cloned());

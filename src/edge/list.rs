@@ -186,8 +186,15 @@ pub(super) async fn status(AnyEdge { name, shared }: AnyEdge) -> Result<(), Fail
             let site = overview.sites.get(&edge.name).cloned().unwrap_or_default();
             (object["settings"], object["fingerprint"]) = (json!(site), json!(fingerprint));
             let documents = Some(site.documents.join(", ")).filter(|names| !names.is_empty());
-            let settings =
-                [("labels", shown_labels(&site.labels)), ("documents", documents), ("settings", shown_settings(&site))];
+            // An older core issues no certificates.
+            let hosts = shared.operator().await?.hosts(&edge.name, None).await.ok().filter(|hosts| !hosts.is_empty());
+            hosts.iter().for_each(|hosts| object["hosts"] = json!(hosts));
+            let settings = [
+                ("hosts", hosts.map(|all| all.join(", "))),
+                ("labels", shown_labels(&site.labels)),
+                ("documents", documents),
+                ("settings", shown_settings(&site)),
+            ];
             let settings = settings.into_iter().chain(site.notes.into_iter().map(|note| ("note", Some(note))));
             let refused = overview.knocks.iter().map(|knock| ("problem", Some(refusal(knock, &overview.edges))));
             (object, facts_of_edge(edge, fingerprint).into_iter().chain(refused).chain(settings).collect())

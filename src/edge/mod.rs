@@ -7,6 +7,8 @@ mod deletions;
 mod document;
 mod forward;
 mod list;
+mod logins;
+mod logs;
 mod recovery;
 mod service;
 mod settings;

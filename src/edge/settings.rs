@@ -27,9 +27,17 @@ With --json:
 const ROLLBACK_EXAMPLES: &str = "\
 Examples:
   tidemark edge settings rollback bakeries --yes
+  tidemark edge settings rollback bakeries --to 3 --yes
 
-The core keeps one earlier content, so a second rollback takes the first one back. With --json:
+A rollback right after another one needs --to, because it would bring back what the first has removed. With --json:
   {\"document\":\"bakeries\",\"revision\":2,\"committed\":true,\"changes\":[\"- [topics.sensors]\"],\"first_sites\":null,\"sites\":{\"plant-7\":\"none\"}}";
+
+const HISTORY_EXAMPLES: &str = "\
+Examples:
+  tidemark edge settings history bakeries
+
+The core keeps the last 20 versions. `rollback --to REVISION` without --yes shows how one differs. With --json, a line for each:
+  {\"revision\":1,\"document\":{\"select\":{},\"settings\":{}},\"at_ms\":1790000000000,\"principal\":\"User:admin\",\"is_rollback\":false}";
 
 const DELETE_EXAMPLES: &str = "\
 Examples:
@@ -48,7 +56,16 @@ pub(crate) enum SettingsCommand {
     Describe(Named<Shared>),
     /// Takes the last change of a document back
     #[command(after_help = ROLLBACK_EXAMPLES)]
-    Rollback(Named<Rollout>),
+    Rollback {
+        #[command(flatten)]
+        named: Named<Rollout>,
+        /// Return to this version
+        #[arg(long, value_name = "REVISION")]
+        to: Option<u64>,
+    },
+    /// Lists the versions of a document
+    #[command(after_help = HISTORY_EXAMPLES)]
+    History(Named<Shared>),
     /// Deletes a document
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(Named<Rollout>),
@@ -67,10 +84,6 @@ impl SettingsCommand {
         match self {
             Self::List(shared) => list(&shared).await,
             Self::Describe(Named { name, options }) => {
-                let missing = || {
-                    Failure::new(format!("there is no document {name}"))
-                        .next("`tidemark edge settings list` shows them")
-                };
                 let document = options
                     .operator()
                     .await?
@@ -78,17 +91,42 @@ impl SettingsCommand {
                     .await?
                     .remove(&name)
                     .and_then(|stored| stored.current)
-                    .ok_or_else(missing)?;
+                    .ok_or_else(|| missing(&name))?;
                 Ok(output::result(
                     options.json,
                     &json!(document),
                     &Vec::from_iter(lines_of(Some(&document))).join("\n"),
                 )?)
             }
-            Self::Rollback(Named { name, options }) => options.run(name, SettingsChange::RollBack).await,
+            Self::Rollback { named: Named { name, options }, to } => {
+                options.run(name, to.map_or(SettingsChange::RollBack, SettingsChange::Return)).await
+            }
+            Self::History(Named { name, options }) => history(&name, &options).await,
             Self::Delete(Named { name, options }) => options.run(name, SettingsChange::Remove).await,
         }
     }
+}
+
+fn missing(name: &str) -> Failure {
+    Failure::new(format!("there is no document {name}")).next("`tidemark edge settings list` shows them")
+}
+
+async fn history(name: &str, shared: &Shared) -> Result<(), Failure> {
+    let versions = Some(shared.operator().await?.history(name).await?)
+        .filter(|all| !all.is_empty())
+        .ok_or_else(|| missing(name))?;
+    let rows = versions.iter().enumerate().map(|(place, one)| {
+        let same = versions[..place].iter().find(|earlier| earlier.document == one.document);
+        let content = match (&one.document, same) {
+            (None, _) => "removed".to_owned(),
+            (_, Some(earlier)) => format!("as revision {}", earlier.revision),
+            (Some(document), None) => named(document.settings.keys()),
+        };
+        let [at, by] =
+            [one.at_ms.map(crate::time::format), one.principal.clone()].map(|text| text.unwrap_or("-".to_owned()));
+        (json!(one), [one.revision.to_string(), at, by, content + if one.is_rollback { ", by a rollback" } else { "" }])
+    });
+    Ok(output::list(shared.json, ["REVISION", "TIME", "BY", "CONTENT"], rows)?)
 }
 
 async fn list(shared: &Shared) -> Result<(), Failure> {

@@ -66,10 +66,18 @@ pub(crate) enum BridgeCommand {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("filters").required(true).multiple(true)))]
 pub(crate) struct Create {
     /// A name for the bridge
     name: String,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("filters").required(true).multiple(true)))]
+pub(crate) struct Connection {
     /// The other broker as HOST[:PORT]; mqtts:// before it uses TLS
     address: String,
     /// Send the messages that match this filter; may be repeated
@@ -111,8 +119,6 @@ pub(crate) struct Create {
     /// Any other key of Mosquitto's `connection` block; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
-    #[command(flatten)]
-    target: Target,
 }
 
 fn word(text: &str) -> Result<String, &'static str> {
@@ -161,9 +167,14 @@ fn print(as_json: bool, bridges: &[Value]) -> Result<(), Failure> {
 }
 
 impl Create {
-    async fn run(self) -> Result<(), Failure> {
-        self.target.ask(ADD_BRIDGE, &self.name, &self.block()?).await?;
-        let inward = [&self.inward[..], &self.both].concat();
+    async fn run(mut self) -> Result<(), Failure> {
+        let own = &mut self.connection;
+        for path in [&mut own.ca, &mut own.cert, &mut own.key].into_iter().flatten() {
+            *path = std::path::absolute(&*path)?;
+        }
+        let password = own.user.as_ref().map(|user| read_password(user, own.password_file.as_deref())).transpose()?;
+        self.target.ask(ADD_BRIDGE, &self.name, &own.block(password.as_ref().map(|own| own.expose()))?).await?;
+        let inward = [&own.inward[..], &own.both].concat();
         let mut pairs = inward.iter().flat_map(|one| inward.iter().map(move |other| (one, other)));
         if let Some((one, other)) = pairs.find(|(one, other)| one < other && tidemark_mqtt::overlap(one, other)) {
             output::note(&format!(
@@ -187,8 +198,10 @@ impl Create {
                 .next("it keeps trying; to correct it, run this command again")
         })
     }
+}
 
-    fn block(&self) -> Result<String, Failure> {
+impl Connection {
+    pub(crate) fn block(&self, password: Option<&str>) -> Result<String, Failure> {
         let has_files = self.ca.is_some() || self.cert.is_some();
         let (has_tls, address) = match self.address.split_once("://") {
             None => (has_files, &*self.address),
@@ -209,16 +222,14 @@ impl Create {
         add("notifications_local_only", Some("true"));
         add("bridge_tls_use_os_certs", (has_tls && self.ca.is_none()).then_some("true"));
         add("remote_clientid", self.client_id.as_deref());
-        if let Some(user) = &self.user {
-            add("remote_username", Some(user));
-            add("remote_password", Some(read_password(user, self.password_file.as_deref())?.expose()));
-        }
+        add("remote_username", self.user.as_deref());
+        add("remote_password", password);
         for (key, path) in [
             ("bridge_cafile", self.ca.as_ref()),
             ("bridge_certfile", self.cert.as_ref()),
             ("bridge_keyfile", self.key.as_ref().or(self.cert.as_ref())),
         ] {
-            add(key, path.map(std::path::absolute).transpose()?.map(|path| path.display().to_string()).as_deref());
+            add(key, path.map(|path| path.display().to_string()).as_deref());
         }
         let [local, remote] =
             [&self.local_prefix, &self.remote_prefix].map(|prefix| prefix.as_deref().unwrap_or("\"\""));

@@ -3,4 +3,5 @@
 mod bridge;
 mod command;
 
+pub(crate) use bridge::Connection;
 pub(crate) use command::MqttCommand;

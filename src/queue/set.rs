@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use clap::{Args, Command, FromArgMatches};
+use clap::{Args, Command};
 use serde_json::json;
 use tidemark_assembly::dead_letters::prepare_dead_letters;
 use tidemark_client::{
@@ -126,11 +126,7 @@ impl QueueOptions {
     }
 
     pub fn parse_one(name: &str, value: &str) -> Result<Self, String> {
-        let matches = Self::augment_args(Command::new("")).try_get_matches_from(["", &format!("--{name}={value}")]);
-        matches.and_then(|matches| Self::from_arg_matches(&matches)).map_err(|error| {
-            let text = error.to_string().replace("error: ", "").replace("--", "");
-            text.split("\n\n").next().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
-        })
+        crate::table_options::parse([format!("--{name}={value}")])
     }
 
     /// Returns the keys and the values of the group's settings.

@@ -139,6 +139,9 @@ pub(crate) struct Server {
     /// Let the core configure this site with `tidemark edge apply`
     #[arg(long)]
     pub managed: bool,
+    /// Let the core issue and renew the certificate of the ports with TLS, and keep it in this file
+    #[arg(long, value_name = "FILE")]
+    pub join_certificate: Option<String>,
     /// Offer a service over the link: NAME=HOST:PORT, kafka, or kafka=write; may be repeated
     #[arg(long, value_name = "SERVICE")]
     pub expose: Vec<String>,
@@ -177,6 +180,8 @@ pub(crate) struct Server {
 impl Server {
     /// Serves until a signal.
     pub(crate) fn run(self) -> Result<(), Failure> {
+        // An edge keeps the lines from its start, and any other broker soon ends this.
+        tidemark_system::recent_log::keep(true);
         let loggers = logging::for_server(&self.log, self.log_format)?;
         let runtime = runtime()?;
         // A failed start leaves tasks behind. The end of their timers would make them panic, which would hide the error.

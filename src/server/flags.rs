@@ -53,6 +53,7 @@ pub(super) fn gather(server: &Server) -> Result<Settings, Failure> {
             .map(|text| text.trim_start_matches('\u{feff}').trim().to_owned()),
     );
     flag("tidemark.join.managed", server.managed.then(|| "true".to_owned()));
+    flag("tidemark.join.certificate", server.join_certificate.clone());
     flag(MOSQUITTO_CONFIG, server.mosquitto_config.clone());
     flag("tidemark.mqtt.sites", server.mqtt_sites.then(|| "true".to_owned()));
     flag("tidemark.join.proxy", server.join_proxy.clone());

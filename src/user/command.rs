@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
 use serde_json::json;
-use tidemark_client::{Admin, ClientError, wire::scram::Mechanism};
+use tidemark_client::{Admin, ClientError, error::Subject, wire::scram::Mechanism};
+use tidemark_messages::access::{AlterAccessRequest, LOG_OUT};
 
 use super::password;
 use crate::{
-    address,
     connect::{self, Bootstrap},
     failure::Failure,
     output,
@@ -24,6 +24,9 @@ With --json:
 const PASSWORD_EXAMPLES: &str = r#"Examples:
   tidemark user password alice                      prompts for the new password
   tidemark user password alice < secret.txt
+  tidemark user password alice --logout             also ends the connections that have used the old one
+
+Every user may change its own password.
 
 With --json:
   {"user":"alice","result":"updated"}"#;
@@ -35,11 +38,20 @@ With --json, a line per user:
   {"user":"alice","mechanisms":["SCRAM-SHA-256","SCRAM-SHA-512"]}"#;
 
 const DELETE_EXAMPLES: &str = r#"Examples:
-  tidemark user delete alice                        prevents new logins
-  tidemark acl delete alice --all                   also stops the connections that are open
+  tidemark user delete alice                        ends its connections, and prevents new logins
+  tidemark acl delete alice --all                   keeps its ACLs from the next user with this name
+
+A tenant's user loses its ACLs and quotas with its password.
 
 With --json:
   {"user":"alice","result":"removed"}"#;
+
+const LOGOUT_EXAMPLES: &str = r#"Examples:
+  tidemark user logout alice
+  tidemark user logout CN=billing
+
+The user can log in again. With --json:
+  {"user":"alice","result":"logged out"}"#;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
@@ -51,8 +63,17 @@ pub(crate) enum UserCommand {
     List(List),
     /// Changes a user's password
     #[command(after_help = PASSWORD_EXAMPLES)]
-    Password(SetPassword),
-    /// Deletes a user's password; the user's ACLs and quotas remain
+    Password {
+        #[command(flatten)]
+        change: SetPassword,
+        /// End the user's open connections
+        #[arg(long)]
+        logout: bool,
+    },
+    /// Ends all connections of a user, on every broker and protocol
+    #[command(after_help = LOGOUT_EXAMPLES)]
+    Logout(User),
+    /// Deletes a user's password and ends its connections; its ACLs and quotas remain
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(User),
 }
@@ -62,7 +83,8 @@ impl UserCommand {
         match self {
             Self::Create(command) => connect::run(command.add()),
             Self::List(command) => connect::run(command.run()),
-            Self::Password(command) => connect::run(command.change()),
+            Self::Password { change, logout } => connect::run(change.change(logout)),
+            Self::Logout(user) => connect::run(user.log_out()),
             Self::Delete(user) => connect::run(user.remove()),
         }
     }
@@ -94,9 +116,33 @@ impl User {
     async fn remove(self) -> Result<(), Failure> {
         let admin = self.bootstrap.client().await?.admin();
         for mechanism in self.require(&admin).await? {
-            admin.delete_scram_credential(&self.name, mechanism).await?;
+            self.unless_cut_off(admin.delete_scram_credential(&self.name, mechanism).await)?;
         }
         self.report("removed")
+    }
+
+    async fn log_out(self) -> Result<(), Failure> {
+        self.end_logins(&self.bootstrap.client().await?.admin()).await?;
+        self.report("logged out")
+    }
+
+    async fn end_logins(&self, admin: &Admin) -> Result<(), Failure> {
+        let request = AlterAccessRequest { action: LOG_OUT, name: self.name.clone(), ..Default::default() };
+        let Some(response) = self.unless_cut_off(admin.send_to_controller(&request).await)? else { return Ok(()) };
+        Ok(Admin::check(Subject::Named(format!("user {}", self.name)), response.error_code, response.error_message)?)
+    }
+
+    /// Whether the command itself logs in as this user.
+    fn is_caller(&self) -> bool {
+        self.bootstrap.config().security().login().and_then(|login| login.user()) == Some(&self.name)
+    }
+
+    /// A user that ends its own logins may lose its connection before the response.
+    fn unless_cut_off<T>(&self, result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+        match result {
+            Err(ClientError::Disconnected { .. }) if self.is_caller() => Ok(None),
+            result => result.map(Some),
+        }
     }
 
     async fn mechanisms(&self, admin: &Admin) -> Result<Vec<Mechanism>, ClientError> {
@@ -143,19 +189,24 @@ impl SetPassword {
             return Err(Failure::new(format!("user {} already exists", self.user.name))
                 .next("`tidemark user password` changes the password"));
         }
-        self.store(&admin, "added").await
+        self.store(&admin).await?;
+        self.user.report("added")
     }
 
-    async fn change(self) -> Result<(), Failure> {
+    async fn change(self, logout: bool) -> Result<(), Failure> {
         let admin = self.user.bootstrap.client().await?.admin();
-        self.user.require(&admin).await?;
-        self.store(&admin, "updated").await
+        if !self.user.is_caller() {
+            self.user.require(&admin).await?;
+        }
+        self.store(&admin).await?;
+        if logout {
+            self.user.end_logins(&admin).await?;
+        }
+        self.user.report("updated")
     }
 
-    async fn store(&self, admin: &Admin, result: &str) -> Result<(), Failure> {
-        let brokers = admin.describe_cluster().await?.brokers;
-        let is_local = brokers.iter().all(|broker| address::is_loopback(&broker.host));
-        if !is_local && !self.user.bootstrap.config().security().uses_tls() {
+    async fn store(&self, admin: &Admin) -> Result<(), Failure> {
+        if !self.user.bootstrap.protects_passwords(&admin.describe_cluster().await?) {
             return Err(Failure::new("the credential would cross the network unencrypted")
                 .next("connect with TLS: --client-config certs/admin/client.properties"));
         }
@@ -167,8 +218,7 @@ impl SetPassword {
         set(Mechanism::Sha512).await.map_err(|error| {
             Failure::new(error)
                 .next("only SCRAM-SHA-256 has the new password; set it again with `tidemark user password`")
-        })?;
-        self.user.report(result)
+        })
     }
 }
 

@@ -189,6 +189,30 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Returns the same for a site whose token says that it is managed, unless its operator has turned that off.
+    #[doc(hidden)]
+    fn applier_unless_declined(&self) -> Option<Arc<dyn Applier>> {
+        None
+    }
+
+    /// Whether the cluster's level allows the rows about rollouts, versions, secrets and certificates.
+    #[doc(hidden)]
+    fn has_ownership(&self) -> bool {
+        false
+    }
+
+    /// Whether the broker's ports use a certificate from the core.
+    #[doc(hidden)]
+    fn wants_certificate(&self) -> bool {
+        false
+    }
+
+    /// Gives those ports a key with its certificates, as PEM.
+    #[doc(hidden)]
+    fn install_certificate(&self, _pem: &str) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Opens a stream on which the site runs a query with the permissions of `caller`.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use tidemark_client::{
     wire::{
         CHANGE_GIVEN_UP,
         broker::{BrokerProblem, kind},
-        edge::{OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
+        edge::{EDGE_TOPIC, OpenStreamRequest, TO_ALTER, TO_DESCRIBE, TO_SERVICE},
         health::{HealthSource, Loss},
     },
 };
@@ -69,9 +69,13 @@ impl Below for Core {
 impl HealthSource for Link {
     fn problems(&self) -> Vec<BrokerProblem> {
         let uplink = self.edge.uplink().filter(|_| self.edge.other_holder().is_none());
+        // The link of an edge has these among its problems.
+        let backends = if uplink.is_none() { self.site.backends.problems() } else { Vec::new() };
         Overview { uplink, ..self.of_core() }
             .concerns()
             .into_iter()
+            .chain(backends)
+            .chain(self.core.iter().flat_map(|core| core.stuck_rollouts()))
             .map(|concern| BrokerProblem::new(kind::EDGE, concern))
             .collect()
     }
@@ -99,17 +103,32 @@ impl Link {
             (settings.retry.timeout, settings.request_timeout) = (RETRY_MAX, REQUEST_MAX);
             let client = Client::connect(settings).await?;
             let (process, is_core) = (client.environment().random().u64(), !config.advertised.is_empty());
-            let site = Arc::new(Site { host, config, client, process, ancestors: watch::Sender::default(), stopped });
+            let (ancestors, backends, started) = (Default::default(), Default::default(), tokio::time::Instant::now());
+            // The edge's role corrects this when it has read its topic.
+            let lacks_documents = (config.token.is_some() || host.topic(EDGE_TOPIC).is_some()).into();
+            let site = Arc::new(Site {
+                host,
+                config,
+                client,
+                process,
+                ancestors,
+                stopped,
+                started,
+                backends,
+                lacks_documents,
+            });
             let core = is_core.then(|| Core::new(site.clone()));
             Ok(Arc::new(Self { edge: Edge::new(site.clone(), core.clone().map(|core| core as _)), core, site }))
         })
     }
 
-    /// Waits a while until the token is stored, so that the next start does not need it.
+    /// Waits a while until the token is stored, so that the next start does not need it, and until its settings are in
+    /// place, so that no message misses its rule.
     pub async fn token_stored(&self) {
         if self.site.config.token.is_some() {
             // The role logs the error.
             let _ = self.edge.readiness.wait().await;
+            self.edge.await_settings_of_token().await;
         }
     }
 
@@ -161,7 +180,8 @@ impl Link {
                 }
             };
             let of_own_edges = || self.of_core().concerns();
-            tokio::join!(streams, core, self.edge.run(&of_own_edges));
+            let backends = self.site.until_stopped(self.site.backends.keep_trying(&*self.site.host));
+            tokio::join!(streams, core, backends, self.edge.run(&of_own_edges));
         })
     }
 
@@ -216,7 +236,24 @@ impl Link {
                 self.core().await?.overview(Some(&edge))
             }
             (Request::Settings(request), TO_ALTER) => {
-                return Ok(Opened::with(encode(&self.core().await?.change_settings(&request, &caller).await?)));
+                return Ok(Opened::with(encode(&self.core().await?.change_settings(request, &caller).await?)));
+            }
+            (Request::History(name), TO_DESCRIBE) => {
+                return Ok(Opened::with(encode(&self.core().await?.history(&name).await?)));
+            }
+            (Request::Hosts(edge, Some(hosts)), TO_ALTER) => {
+                self.core().await?.grant_hosts(&edge, &hosts, &caller).await?;
+                return Ok(Opened::with(encode(&hosts)));
+            }
+            (Request::Hosts(edge, None), TO_DESCRIBE) => {
+                return Ok(Opened::with(encode(&self.core().await?.hosts(&edge).await?)));
+            }
+            (Request::Authority, TO_DESCRIBE) => {
+                return Ok(Opened::with(encode(&self.core().await?.authority().await?)));
+            }
+            (Request::Log(edge, lines), TO_ALTER) => {
+                self.site.host.audit(&caller, "log of edge read", &crate::error::printable(&edge));
+                return self.core().await?.open_log(&edge, lines).await;
             }
             (Request::Documents, TO_DESCRIBE) => {
                 return Ok(Opened::with(encode(&*self.core().await?.latest_documents().await?)));
@@ -233,6 +270,7 @@ impl Link {
             Request::Knocks => return Ok(Opened::with(encode(&self.core().await?.knocks_here()))),
             Request::Describe(_) => return Ok(Opened::with(encode(&self.edge.uplink()))),
             Request::Service(request) => return self.core().await?.open_here(request).await,
+            Request::Log(edge, lines) => return self.core().await?.open_log_here(&edge, lines).await,
             Request::Probe(name, clone) => self.core().await?.probe_here(&name, clone).await?,
             Request::Refresh => self.core().await?.refresh().await?,
             _ => {

@@ -53,6 +53,9 @@ pub(crate) struct Hello {
     /// Whether the core may configure the edge, and whether that has edges itself.
     pub is_managed: bool,
     pub is_core: bool,
+    /// Whether its operator has turned that off, whatever the token says.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub declines_settings: bool,
 }
 
 /// What shows the core that an edge has lost some of its past.
@@ -140,6 +143,11 @@ pub(crate) struct Notice {
     pub losses: Option<u64>,
     /// The digest of a managed edge's package, unless its documents disagree.
     pub package: Option<String>,
+    /// Whether they do, or are missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_package: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grant: Option<Grant>,
     /// Whether the core takes [`Request::PackedKafka`].
     pub compresses: bool,
     /// Whether this broker answers all data within seconds, and another could take its place.
@@ -151,6 +159,14 @@ pub(crate) struct Notice {
     /// Whether the core takes [`Request::Messages`].
     pub carries_messages: bool,
     pub now_ms: i64,
+}
+
+/// The names for which the core issues a site's certificate.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    pub hosts: Vec<String>,
+    /// The digest of the CA.
+    pub authority: String,
 }
 
 /// What an edge tells the core.
@@ -233,6 +249,16 @@ pub(crate) enum Request {
     Documents,
     /// An edge opens the stream for unstored messages.
     Messages,
+    /// An edge wants a certificate for this public key.
+    Certificate(String),
+    /// An operator asks for the names in an edge's certificate, or replaces them.
+    Hosts(String, Option<Vec<String>>),
+    /// An operator asks for the CA of the sites.
+    Authority,
+    /// An operator asks for the versions of a document.
+    History(String),
+    /// An operator asks for so many lines of an edge's log. Brokers pass this on.
+    Log(String, usize),
 }
 
 /// All sites in a range of names, each with the digest of what it has from the documents of the core above.

@@ -18,8 +18,9 @@ use crate::{
     overview::Overview,
     packed::packed,
     port::ServicePort,
-    settings::{Labels, SettingsPlan, SettingsRequest, StoredDocument},
+    settings::{Labels, SettingsPlan, SettingsRequest, StoredDocument, Version},
     site::STEP_MAX,
+    site_log::{self, SiteLog},
 };
 
 const OVERVIEW_BYTES_MAX: usize = 256 << 20;
@@ -110,6 +111,31 @@ impl Operator {
     /// As [`Self::describe`].
     pub async fn documents(&self) -> Result<BTreeMap<String, StoredDocument>> {
         self.read(|| Request::Documents).await
+    }
+
+    /// Returns the versions of a document, the newest last.
+    #[doc(hidden)]
+    pub async fn history(&self, document: &str) -> Result<Vec<Version>> {
+        self.read(|| Request::History(document.to_owned())).await
+    }
+
+    /// Returns the names for which an edge gets a certificate, after it has replaced them with `new`.
+    #[doc(hidden)]
+    pub async fn hosts(&self, edge: &str, new: Option<Vec<String>>) -> Result<Vec<String>> {
+        self.overview(if new.is_some() { TO_ALTER } else { TO_DESCRIBE }, Request::Hosts(edge.to_owned(), new)).await
+    }
+
+    /// Returns the CA of the sites' certificates as PEM.
+    #[doc(hidden)]
+    pub async fn authority(&self) -> Result<String> {
+        self.read(|| Request::Authority).await
+    }
+
+    /// Returns the end of a managed edge's log.
+    #[doc(hidden)]
+    pub async fn log(&self, edge: &str, lines: usize) -> Result<SiteLog> {
+        let mut opened = self.ask(TO_ALTER, String::new(), Request::Log(edge.to_owned(), lines)).await?;
+        within(REPLY_MAX, "the edge", receive(&mut opened.wire, site_log::BYTES_MAX)).await.map(SiteLog::printable)
     }
 
     /// Opens a stream to [`Host::open_query`](crate::Host::open_query) at an edge.

@@ -41,6 +41,10 @@ pub struct Overview {
 /// The beginning of a warning about a loss.
 pub(crate) const LOSS: &str = "loss ";
 
+/// The beginning of the loss that a core records when an edge has new hardware.
+#[doc(hidden)]
+pub const REPLACED: &str = "a new machine has replaced it";
+
 /// A key that was refused. Anybody who reaches the port can knock under any name.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -15,6 +15,7 @@ use tidemark_jobs::{Audience, Job, Next, While};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use crate::{
+    backends::Backends,
     config::{KAFKA, LinkConfig, Target, check_service},
     error::{ErrorKind, Result, printable, refused, temporary, within},
     host::{Caller, Host, Wire},
@@ -41,6 +42,10 @@ pub(crate) struct Site {
     /// The cluster ids of this site's core, of its core, and so on.
     pub ancestors: watch::Sender<Vec<String>>,
     pub stopped: watch::Receiver<bool>,
+    pub started: tokio::time::Instant,
+    pub backends: Backends,
+    /// Whether this is a managed site that has never got the documents of its core, so that it cannot pass them on.
+    pub lacks_documents: std::sync::atomic::AtomicBool,
 }
 
 impl Site {
@@ -121,16 +126,16 @@ impl Site {
             _ if of_copies.is_some() => "CoreMirror",
             _ => "Core",
         };
-        let name = printable(principal.strip_prefix("User:").unwrap_or(&principal));
-        let (caller, cluster) = (Caller { principal: format!("{kind}:{name}"), address }, self.host.cluster());
+        let user = printable(principal.strip_prefix("User:").unwrap_or(&principal));
+        let (caller, cluster) = (Caller { principal: format!("{kind}:{user}"), address }, self.host.cluster());
         let is_log = matches!(target, Target::Log { .. });
         let brokers = cluster.brokers.iter().filter(|_| is_log).map(|broker| broker.id).collect();
-        let connecting = match target {
+        let connecting: BoxFuture<'_, _> = match target {
             _ if is_check => return Ok(Opened { brokers, ..Opened::with(Vec::new()) }),
             Target::Log { .. } if broker_address == QUERY => {
                 Box::pin(std::future::ready(self.host.open_query(&caller)))
             }
-            Target::Tcp(host, port) => self.host.dial(host, *port),
+            Target::Tcp(host, port) => Box::pin(self.backends.dial(&*self.host, name, host, *port)),
             Target::Log { .. } => {
                 // The port of a broker that is down leads to this one, so that a client can still bootstrap there.
                 let named = cluster.brokers.iter().find(|broker| Some(broker.id) == broker_id && broker.is_up);

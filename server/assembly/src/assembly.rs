@@ -39,10 +39,7 @@ use super::{
     probe::Probe,
     routes, store,
 };
-use crate::{
-    failure::{EXIT_DISK, Failure},
-    managed::SiteApplier,
-};
+use crate::failure::{EXIT_DISK, Failure};
 
 /// A broker that is ready, with a bridge and a mirror that begin with [`Self::run`].
 pub struct Assembly {
@@ -119,7 +116,7 @@ pub async fn assemble(
     let router = start_router(devices.0.broker().clone(), &gateway);
     let parts = (Arc::downgrade(&devices.0), Arc::downgrade(&router));
     let mut host = LinkHost::new(&node, &config, (clients.clone(), machine), probe.clone(), parts);
-    host.applier = config.link.is_managed.then(|| Arc::new(SiteApplier { broker: node.local_link(), has_mqtt }) as _);
+    host.serve_core(node.local_link(), &settings, &config, has_mqtt);
     await_takeover(&mut host, &config);
     if let Err(failure) = link.check_role(&settings, host.has_joined()) {
         return node.run(async {}.boxed()).await.map_err(ended).and(Err(failure));
@@ -180,6 +177,7 @@ fn await_takeover(host: &mut LinkHost, config: &Config) {
 
 /// Adds the settings that follow from a `mosquitto.conf` or from other settings.
 fn complete(settings: &mut Settings) -> Result<MosquittoConfig, Failure> {
+    crate::site_certificate::prepare(settings)?;
     mosquitto::read(settings).and_then(|file| raise_limits(settings).map(|()| file))
 }
 

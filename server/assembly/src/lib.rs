@@ -51,6 +51,7 @@ mod probe;
 mod repair;
 mod routes;
 mod settings;
+mod site_certificate;
 #[doc(hidden)]
 pub mod socket;
 mod store;

@@ -113,7 +113,7 @@ impl EmbeddedLink {
             );
             return Err(settings.refused(key, &why));
         }
-        let mut idle = vec!["tidemark.join.proxy", "tidemark.join.timeout.ms"];
+        let mut idle = vec!["tidemark.join.proxy", "tidemark.join.timeout.ms", crate::site_certificate::KEY];
         idle.extend(
             ["tidemark.join.managed"]
                 .into_iter()
@@ -154,7 +154,9 @@ impl EmbeddedLink {
         host: LinkHost,
         stopped: watch::Receiver<bool>,
     ) -> Result<BoxFuture<'static, ()>, Failure> {
-        if self.port.is_some() || self.config.token.is_some() || host.has_joined() {
+        let is_edge = self.config.token.is_some() || host.has_joined();
+        tidemark_system::recent_log::keep(is_edge);
+        if self.port.is_some() || is_edge {
             return self.begin(host, stopped).await;
         }
         Ok(Box::pin(async move {

@@ -30,7 +30,7 @@ use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
 use super::{Machine, connector::LocalClients, probe::Probe};
-use crate::address;
+use crate::{Settings, address, managed::SiteApplier, site_certificate};
 
 const CLIENT_ID: &str = "tidemark-link";
 /// The queries that the core's users may run here at once.
@@ -49,7 +49,10 @@ pub(super) struct LinkHost {
     pub start_wait: std::time::Duration,
     /// The second client that the check needs.
     pub forwarding: OnceLock<Admin>,
-    pub applier: Option<Arc<dyn Applier>>,
+    /// It is `None` if the operator has turned settings from the core off.
+    applier: Option<Arc<dyn Applier>>,
+    is_managed: bool,
+    certificate: Option<std::path::PathBuf>,
     compresses: bool,
     /// The id of the broker, and the link's settings in its file.
     own_settings: (i32, std::collections::BTreeMap<String, String>),
@@ -82,10 +85,20 @@ impl LinkHost {
             start_wait: Default::default(),
             forwarding: Default::default(),
             applier: None,
+            is_managed: config.link.is_managed,
+            certificate: None,
             compresses: config.link.compresses,
             own_settings: (config.storage.node_id, own.collect()),
             queries: Arc::new(Semaphore::new(QUERIES_MAX)),
         }
+    }
+
+    /// Prepares what a core may give to this site: its settings and its certificate.
+    pub fn serve_core(&mut self, broker: LocalLink, settings: &Settings, config: &Config, has_mqtt: bool) {
+        let applier = SiteApplier { broker, has_mqtt, authorizer: config.api.authorizer.clone() };
+        let is_declined = !self.is_managed && settings.get("tidemark.join.managed").is_some_and(|own| !own.is_empty());
+        self.applier = (!is_declined).then(|| Arc::new(applier) as _);
+        self.certificate = site_certificate::path(settings);
     }
 }
 
@@ -286,7 +299,24 @@ impl Host for LinkHost {
     }
 
     fn applier(&self) -> Option<Arc<dyn Applier>> {
+        self.applier.clone().filter(|_| self.is_managed)
+    }
+
+    fn applier_unless_declined(&self) -> Option<Arc<dyn Applier>> {
         self.applier.clone()
+    }
+
+    fn has_ownership(&self) -> bool {
+        self.broker.image().allows(tidemark_server::metadata::Format::Ownership, 0)
+    }
+
+    fn wants_certificate(&self) -> bool {
+        self.certificate.is_some()
+    }
+
+    fn install_certificate(&self, pem: &str) -> Result<(), String> {
+        let install = || self.certificate.iter().try_for_each(|path| site_certificate::install(path, pem));
+        tidemark_server::os::blocking::off_runtime(install).map_err(|failure| failure.in_one_line())
     }
 
     fn open_query(&self, caller: &Caller) -> io::Result<Wire> {

@@ -15,6 +15,7 @@ use tidemark_client::{
         health::{HealthSource, Loss},
         queue_admin::QueueReceiver,
         scram::Mechanism,
+        tenancy::Tenancy,
     },
 };
 use tidemark_link::{ErrorKind, Link, Operator};
@@ -22,8 +23,8 @@ use tidemark_server::{
     auth::{Principal, audit},
     config::Config,
     metadata::{
-        CLUSTER_NAME, ConfigOwner, Format, Image, MirrorState, Operation, ResourceType, Topic, TopicMirror,
-        TopicSettings,
+        CLUSTER_NAME, ConfigOwner, EntityType, Format, Image, MirrorState, Operation, QuotaEntity, ResourceType, Topic,
+        TopicMirror, TopicSettings,
     },
     metrics::Registry,
     node::{LocalAccess, LocalLink, LocalState, Node},
@@ -31,7 +32,8 @@ use tidemark_server::{
     tasks::{self, TaskKind},
 };
 use tidemark_server_gateway::{
-    Actor, AutoCreation, ByteStream, Keeping, LocalBroker, Metric, PartitionId, Permission, Reached, TopicView,
+    Actor, AutoCreation, ByteStream, Keeping, LocalBroker, LoginWatch, Metric, PartitionId, Permission, Reached,
+    TopicView,
 };
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -326,8 +328,70 @@ impl LocalBroker for ThisBroker {
         Mechanism::ALL.into_iter().any(|mechanism| image.scram_credential(user, mechanism).is_some())
     }
 
+    fn watch_login(&self) -> LoginWatch {
+        let watch = self.access.watch_login();
+        Box::new(|principal| watch.until_ended(&Principal::parse(principal)?))
+    }
+
+    fn replaced_ms(&self, edge: &str) -> Option<i64> {
+        let image = self.metadata.image();
+        let is_replacement = |loss: &&Loss| loss.site == edge && loss.message.starts_with(tidemark_link::REPLACED);
+        image.losses().of_edge(edge).iter().filter(is_replacement).map(|loss| loss.at_ms).max()
+    }
+
+    fn has_ownership(&self) -> bool {
+        self.metadata.image().allows(Format::Ownership, 0)
+    }
+
+    fn tenant_of(&self, user: &str) -> Option<Arc<str>> {
+        self.access.tenant_of(user)
+    }
+
+    fn tenancy(&self, tenant: &str) -> Option<Tenancy> {
+        self.metadata.image().tenants().get(tenant).map(|own| own.tenancy.clone())
+    }
+
+    fn members_of(&self, tenant: &str) -> Vec<String> {
+        let image = self.metadata.image();
+        image.tenants().get(tenant).into_iter().flat_map(|_| image.tenants().members_of(tenant)).cloned().collect()
+    }
+
+    fn limits_of_tenant(&self, tenant: &str) -> Option<(i32, i64)> {
+        self.metadata
+            .image()
+            .namespace(tenant)
+            .filter(|own| own.is_of_tenant)
+            .map(|own| (own.partitions_max, own.bytes_max))
+    }
+
+    fn byte_rates(&self, user: &str) -> [Option<f64>; 2] {
+        let image = self.metadata.image();
+        let quotas = image.quota_entries().get(&QuotaEntity::from([(EntityType::User, Some(user.to_owned()))]));
+        ["producer_byte_rate", "consumer_byte_rate"].map(|key| Some(quotas?.get(key)?.get()))
+    }
+
+    fn groups_with_settings(&self) -> Vec<String> {
+        let image = self.metadata.image();
+        let groups = image.owner_configs().keys().filter(|owner| matches!(owner, ConfigOwner::Group(_)));
+        groups.map(|owner| owner.name().to_owned()).collect()
+    }
+
+    fn group_setting_keys(&self, group: &str) -> Vec<String> {
+        let image = self.metadata.image();
+        image
+            .owner_configs()
+            .get(&ConfigOwner::Group(group.to_owned()))
+            .into_iter()
+            .flat_map(|own| own.keys().cloned())
+            .collect()
+    }
+
     fn may(&self, actor: &Actor, permission: Permission<'_>) -> bool {
         self.access.may(&actor.principal, actor.address, parts(permission))
+    }
+
+    fn may_describe_cluster(&self, actor: &Actor) -> bool {
+        self.access.may(&actor.principal, actor.address, (Operation::Describe, ResourceType::Cluster, CLUSTER_NAME))
     }
 
     fn authorize(&self, actor: &Actor, permission: Permission<'_>) -> bool {

@@ -101,6 +101,10 @@ impl Probe {
 
 #[deny(clippy::missing_trait_methods)]
 impl BrokerProbe for Probe {
+    fn hides_edges(&self) -> bool {
+        self.names_max == 0
+    }
+
     fn outage(&self, topic: Option<&str>) -> Option<String> {
         let outage = self.state.outage()?;
         let image = self.state.image();

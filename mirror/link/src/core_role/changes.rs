@@ -5,7 +5,7 @@ use tidemark_client::wire::edge::{ADOPT, AlterNamespaceRequest, CLAIM, RELEASE, 
 
 use super::{
     Core,
-    registry::{CoreKeys, EdgeRow, LABELS, OpenToken, RULE},
+    registry::{CoreKeys, EdgeRow, OF_EDGE, OpenToken, RULE},
 };
 use crate::{
     config::KAFKA,
@@ -101,14 +101,23 @@ impl Core {
         self.claim_name(invitation).await?;
         let (secret, mut core_pin) = (to_text(&random_bytes::<SECRET_BYTES>()?), String::new());
         let expires_ms = self.site.now_ms().saturating_add(*valid_ms);
+        let has_level = self.site.host.has_ownership();
+        let is_managed = has_level && self.presence(name).is_some_and(|last| last.hello.is_managed);
         let mut decide = |rows: &_| {
             core_pin.clone_from(&CoreKeys::of(rows).newest()?.pin);
-            let token = Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms, core_pin: core_pin.clone() });
+            let token = Some(OpenToken {
+                digest: digest(secret.as_bytes()),
+                expires_ms,
+                core_pin: core_pin.clone(),
+                is_managed,
+            });
             let row = rows::put(EdgeRow::key(name), &EdgeRow { token, ..EdgeRow::open_for(rows, invitation)? });
             Ok(self.relabelled(rows, name, &invitation.labels)?.into_iter().chain([row]).collect())
         };
         rows::update(&self.registry, &mut decide).await?;
-        Ok(Token { name: name.clone(), addresses: self.addresses(), core_pin, secret: secret.into() })
+        let settings = self.settings_of(&self.registry.rows(), name).ok().filter(|_| has_level).unwrap_or_default();
+        let (name, addresses, settings) = (name.clone(), self.addresses(), Token::fitting(settings));
+        Ok(Token { name, addresses, core_pin, secret: secret.into(), is_managed, settings })
     }
 
     /// The row goes last, so that an interrupted removal can be repeated.
@@ -121,7 +130,7 @@ impl Core {
         self.alter_namespace(RELEASE, name, Limits::default()).await?;
         self.presences.update(&mut |_| vec![(name.to_owned(), None)]).await?;
         self.take_sites(name, Default::default()).await?;
-        self.registry.update(&mut |_| vec![(format!("{LABELS}{name}"), None)]).await?;
+        self.registry.update(&mut |_| OF_EDGE.map(|prefix| (format!("{prefix}{name}"), None)).into()).await?;
         self.edit(name, &|_| Ok(None)).await
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Core {
     pub(super) sessions: Mutex<BTreeMap<String, Arc<Session>>>,
     /// By `SITE/NAME`: each open stream that this broker has routed there holds a clone.
     pub(super) loads: Mutex<BTreeMap<String, Arc<()>>>,
+    /// By `SITE/NAME`: when another provider has last answered in its place.
+    pub(super) suspects: Mutex<BTreeMap<String, tokio::time::Instant>>,
     pub(super) budget: Arc<UnreadBudget>,
     /// The keys that this broker has refused, the latest last.
     pub(super) knocks: Mutex<Vec<Knock>>,
@@ -64,6 +66,7 @@ impl Core {
             has_unstored,
             sessions,
             loads,
+            suspects: Mutex::default(),
             budget,
             knocks,
             parsed,

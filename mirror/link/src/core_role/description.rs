@@ -93,7 +93,7 @@ impl Core {
         }
     }
 
-    fn warnings(&self, name: &str, last: Option<&Presence>) -> Vec<String> {
+    pub(super) fn warnings(&self, name: &str, last: Option<&Presence>) -> Vec<String> {
         let losses = self.site.host.open_losses_of(name);
         let shown = losses.iter().take(LOSSES_SHOWN_MAX).map(|loss| {
             format!("{LOSS}{}: {}", loss.code(), if loss.site == name { loss.message.clone() } else { loss.describe() })

@@ -1,30 +1,30 @@
-//! Stores the documents and the labels of a core, and lets a change spread once its first sites work with it.
+//! Stores the documents and the labels of a core.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 use bytes::Bytes;
-use futures_util::FutureExt;
-use tidemark_client::Rows;
-use tidemark_jobs::Next;
-use tokio::time::Instant;
+use tidemark_client::{RowChanges, Rows};
 
 use super::{
     Core,
-    registry::{DOCUMENT, EdgeRow, LABELS},
+    registry::{DOCUMENT, EdgeRow, LABELS, ROLLOUT},
+    versions,
 };
 use crate::{
-    error::{Result, refused},
+    error::{Result, refused, temporary},
     host::Caller,
     message::Hello,
     rows,
     settings::{
-        Documents, FROM_ABOVE, Labels, Package, SettingsPlan, SettingsRequest, SettingsState, StoredDocument,
+        Documents, FROM_ABOVE, Labels, Package, Settings, SettingsChange, SettingsPlan, SettingsRequest, Version,
         check_label,
     },
 };
 
 const LABELS_MAX: usize = 32;
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The rows of the documents, and what they were parsed into.
 pub(super) type Parsed = (Vec<(String, Bytes)>, Arc<Documents>);
@@ -48,12 +48,20 @@ impl Core {
         Ok(self.documents(&self.registry.rows()))
     }
 
+    pub(super) fn settings_of(&self, rows: &Rows, edge: &str) -> Result<Settings> {
+        self.documents(rows).merged(edge, &labels_of(rows, edge)).map_err(refused)
+    }
+
     /// Returns what a managed edge must have.
     pub(super) fn package(&self, hello: &Hello) -> Result<Package> {
+        if self.site.lacks_documents.load(Ordering::Relaxed) {
+            return Err(temporary("the regional site does not have the documents of its own core yet"));
+        }
         let rows = self.registry.rows();
         let documents = self.documents(&rows);
-        let settings = documents.merged(&hello.name, &labels_of(&rows, &hello.name)).map_err(refused)?;
+        let settings = self.settings_of(&rows, &hello.name)?;
         Ok(Package {
+            secrets: self.secrets_for(&rows, &settings),
             settings,
             documents: if hello.is_core { documents.below(&hello.name) } else { Documents::default() },
         })
@@ -63,6 +71,11 @@ impl Core {
     fn require_level(&self) -> Result<()> {
         let advice = || refused("labels and settings need feature level 2; run `tidemark cluster upgrade` in the core");
         self.site.host.acknowledgements("").map(drop).ok_or_else(advice)
+    }
+
+    pub(super) fn require_ownership(&self, what: &str) -> Result<()> {
+        let advice = || refused(format!("{what} need feature level 3; run `tidemark cluster upgrade` in the core"));
+        self.site.host.has_ownership().then_some(()).ok_or_else(advice)
     }
 
     /// Returns the row with an edge's labels after a change, in which an empty value removes a label.
@@ -93,41 +106,82 @@ impl Core {
         Ok(())
     }
 
-    pub async fn change_settings(&self, request: &SettingsRequest, caller: &Caller) -> Result<SettingsPlan> {
+    pub async fn change_settings(&self, mut request: SettingsRequest, caller: &Caller) -> Result<SettingsPlan> {
         self.require_level()?;
         self.catch_up().await?;
-        let (sites, mut plan) = (self.sites(None), None::<SettingsPlan>);
+        let mut secrets = Vec::new();
+        if let SettingsChange::Put(document) | SettingsChange::PutWithSecrets(document) = &mut request.change {
+            secrets = self.take_secrets(document)?;
+            request.change = SettingsChange::Put(document.clone());
+        }
+        if !secrets.is_empty() {
+            self.require_ownership("passwords in documents")?;
+        }
+        let (name, sites, mut plan) = (&request.name, self.sites(None), None::<SettingsPlan>);
+        let problems = if request.first.is_some() { self.outlines(sites.keys()) } else { BTreeMap::new() };
+        let version = Version {
+            at_ms: Some(self.site.now_ms()),
+            principal: Some(caller.principal.clone()),
+            is_rollback: matches!(request.change, SettingsChange::RollBack | SettingsChange::Return(_)),
+            ..Version::default()
+        };
         let mut decide = |rows: &Rows| {
-            let mut sites = sites.clone();
+            let (mut sites, documents) = (sites.clone(), self.documents(rows));
             for (edge, labels) in rows::under(rows, LABELS) {
                 sites.entry(edge).and_modify(|own| own.labels = labels);
             }
-            let new = request.plan((*self.documents(rows)).clone(), sites)?;
+            let stored = documents.0.get(name).cloned().unwrap_or_default();
+            let change = versions::resolve(rows, name, &stored, &request.change)?;
+            let new = SettingsRequest { change, ..request.clone() }.plan((*documents).clone(), sites)?;
             // A rollback must not be applied twice.
             if plan.as_ref().is_some_and(|earlier| earlier.before.revision != new.before.revision) {
                 return Err(refused(
                     "the document has changed meanwhile; `tidemark edge settings list` shows its state",
                 ));
             }
-            let row = rows::put(format!("{DOCUMENT}{}", request.name), &plan.insert(new).after);
-            // Only the last removal can be taken back, so removed documents take no room for good.
-            let documents = self.documents(rows);
-            let removed = documents.0.iter().filter(|(name, one)| {
-                **name != request.name
-                    && !name.starts_with(FROM_ABOVE)
-                    && one.current.is_none()
-                    && one.first_sites.is_none()
-            });
-            let forgotten = removed
-                .filter(|_| plan.iter().any(|own| own.after.current.is_none()))
-                .map(|(name, _)| (format!("{DOCUMENT}{name}"), None));
-            Ok(forgotten.chain([row]).filter(|_| request.commits).collect())
+            let plan = plan.insert(new);
+            let mut changes = secrets.clone();
+            if plan.after.current.is_none() {
+                changes.extend(self.forget_removed(rows, name));
+            }
+            if self.site.host.has_ownership() && plan.after != plan.before {
+                changes.extend(versions::add(rows, name, plan, version.clone()));
+                let key = format!("{ROLLOUT}{name}");
+                changes.push(match plan.after.first_sites {
+                    Some(_) => rows::put(key, &self.begin_rollout(rows, name, plan, &problems)),
+                    None => (key, None),
+                });
+            }
+            changes.push(rows::put(format!("{DOCUMENT}{name}"), &plan.after));
+            Ok(if request.commits { changes } else { Vec::new() })
         };
         rows::update(&self.registry, &mut decide).await?;
         if request.commits {
-            self.site.host.audit(caller, "settings for edges changed", &request.name);
+            self.site.host.audit(caller, "settings for edges changed", name);
+            self.drop_unused_secrets().await?;
         }
         Ok(plan.unwrap_or_default())
+    }
+
+    /// Only the last removal can be taken back, so removed documents take no room for good.
+    fn forget_removed(&self, rows: &Rows, kept: &str) -> RowChanges {
+        let documents = self.documents(rows);
+        let removed = documents.0.iter().filter(|(name, one)| {
+            *name != kept && !name.starts_with(FROM_ABOVE) && one.current.is_none() && one.first_sites.is_none()
+        });
+        removed
+            .flat_map(|(name, _)| [versions::forget(rows, name), vec![(format!("{DOCUMENT}{name}"), None)]].concat())
+            .collect()
+    }
+
+    /// Returns the versions of a document, the newest last.
+    pub async fn history(&self, name: &str) -> Result<Vec<Version>> {
+        let documents = self.latest_documents().await?;
+        Ok(documents
+            .0
+            .get(name)
+            .map(|stored| versions::history(&self.registry.rows(), name, stored))
+            .unwrap_or_default())
     }
 
     /// Replaces the documents that this regional site has from its own core.
@@ -144,62 +198,5 @@ impl Core {
             removed.chain(above.iter().map(|(name, document)| rows::put(key(name), document))).collect()
         };
         Ok(self.registry.update(&mut decide).await?)
-    }
-
-    /// Never returns. Every broker of the core does this, and a restart begins the waiting time again.
-    pub(super) async fn spread_changes(&self) {
-        let job = self.site.job("link-rollout", "a change of the settings does not get past its first sites");
-        job.woken_by(self.registry.subscribe())
-            .pausing(CHECK_INTERVAL)
-            .run_with(BTreeMap::new, |working, _| self.spread(working).boxed())
-            .await;
-    }
-
-    /// `working` has the documents with which the first sites work, and since when.
-    async fn spread(&self, working: &mut BTreeMap<String, (StoredDocument, Instant)>) -> Result<Next> {
-        let documents = self.documents(&self.registry.rows());
-        let limited: Vec<_> = documents
-            .0
-            .iter()
-            .filter(|(name, one)| one.first_sites.is_some() && !name.starts_with(FROM_ABOVE))
-            .collect();
-        working.retain(|name, (known, _)| documents.0.get(name) == Some(known));
-        let mut result = Ok(if limited.is_empty() { Next::Woken } else { Next::Now });
-        for &(name, document) in &limited {
-            let works = |site: &String| {
-                let own = self.sites(site.split('/').next()).remove(site);
-                own.is_some_and(|own| {
-                    own.is_online
-                        && own.is_managed
-                        && document.changes(site, &own.labels)
-                        && matches!(own.state, SettingsState::Applied | SettingsState::None)
-                })
-            };
-            if !document.first_sites.iter().flatten().all(works) {
-                working.remove(name);
-            } else if working
-                .entry(name.clone())
-                .or_insert_with(|| (document.clone(), Instant::now()))
-                .1
-                .elapsed()
-                .as_millis()
-                >= document.wait_ms.into()
-            {
-                let row = rows::put(
-                    format!("{DOCUMENT}{name}"),
-                    &StoredDocument { first_sites: None, wait_ms: 0, ..document.clone() },
-                );
-                let mut decide = |rows: &Rows| {
-                    Vec::from_iter((self.documents(rows).0.get(name) == Some(document)).then(|| row.clone()))
-                };
-                match self.registry.update(&mut decide).await {
-                    Ok(()) => {
-                        tracing::info!(document = name, "the first sites work with the change, so it goes to all")
-                    }
-                    Err(error) => result = Err(error.into()),
-                }
-            }
-        }
-        result
     }
 }

@@ -7,6 +7,7 @@ use super::Core;
 use crate::{
     error::{Result, temporary},
     message::{Hello, SentLoss},
+    overview::REPLACED,
 };
 
 impl Core {
@@ -15,8 +16,8 @@ impl Core {
     pub(super) async fn note_lost_past(&self, hello: &Hello) -> Result<()> {
         let Some(last) = self.presence(&hello.name) else { return Ok(()) };
         let event = match last.hello.past.zip(hello.past) {
-            _ if last.hello.cluster != hello.cluster => "a new machine has replaced it",
-            Some((before, now)) if now.links == 0 && before.links > 0 => "a new machine has replaced it",
+            _ if last.hello.cluster != hello.cluster => REPLACED,
+            Some((before, now)) if now.links == 0 && before.links > 0 => REPLACED,
             Some((before, now)) if now.restore != before.restore => "it was restored from a backup",
             Some((before, now)) if now.links < before.links => "it runs an older image of its data",
             _ => return Ok(()),

@@ -2,9 +2,11 @@
 //!
 //! `registry` has the rows of that topic and decides who may join. `admission` takes a connection up to its hello, and
 //! `session` serves it from there. `presence` knows which broker holds which edge, `routing` finds a service, and
-//! `changes` and `description` answer operators. `documents` has the settings for edges, and `sites` their state.
+//! `changes` and `description` answer operators. `documents` has the settings for edges, `versions` their history
+//! and their secrets, `rollouts` lets a change spread, and `sites` has its state. `certificates` is the CA for sites.
 
 mod admission;
+mod certificates;
 mod changes;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
 mod core_role;
@@ -14,8 +16,10 @@ mod knocks;
 mod losses;
 mod presence;
 mod registry;
+mod rollouts;
 mod routing;
 mod session;
 mod sites;
+mod versions;
 
 pub(crate) use core_role::Core;

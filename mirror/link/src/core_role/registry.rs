@@ -4,6 +4,9 @@
 //! keys        the keys of the core, the newest last     edge/NAME  the keys and the invitation of an edge
 //! broker/ID   the addresses and services of a broker    rule/NAME  who provides and who uses a service
 //! labels/NAME the labels of an edge                     document/NAME  settings for the edges that it selects
+//! hosts/NAME  the names in an edge's certificate        rollout/NAME   a change that waits for its first sites
+//! authority   the CA for sites                          version/NAME/N an earlier content of a document
+//! secret/REF  a sealed secret to which documents refer
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +25,13 @@ pub(super) const BROKER: &str = "broker/";
 pub(super) const RULE: &str = "rule/";
 pub(super) const LABELS: &str = "labels/";
 pub(super) const DOCUMENT: &str = "document/";
+pub(super) const ROLLOUT: &str = "rollout/";
+pub(super) const VERSION: &str = "version/";
+pub(super) const SECRET: &str = "secret/";
+pub(super) const HOSTS: &str = "hosts/";
+pub(super) const AUTHORITY: &str = "authority";
+/// The rows that go with an edge, besides its own.
+pub(super) const OF_EDGE: [&str; 2] = [LABELS, HOSTS];
 
 const DAY_MS: u64 = 86_400_000;
 const EDGE_KEY_AGE_MS_MAX: u64 = 30 * DAY_MS;
@@ -78,6 +88,9 @@ pub(super) struct OpenToken {
     pub digest: String,
     pub expires_ms: i64,
     pub core_pin: String,
+    /// Whether it replaces a managed machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_managed: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,6 +172,10 @@ impl EdgeRow {
         };
         match self.token.as_ref().filter(|token| presented.as_ref() == Some(&token.digest)) {
             Some(token) if now_ms > token.expires_ms => Err(refusal("the token has expired")),
+            // An older release does not see that in the token, and would send what the documents keep at the site.
+            Some(token) if token.is_managed && !hello.is_managed && !hello.declines_settings => Err(refused(format!(
+                "the former machine of {name} was managed, and this one would lack its settings; start it with --managed"
+            ))),
             Some(_) => Ok(Self { token: None, used_token: presented, is_revoked: false, ..new_key }),
             None if self.is_revoked => Err(refusal(&format!("the edge {name} was revoked"))),
             None if self.pin.as_deref() == Some(pin) => Ok(same_key),
@@ -189,7 +206,12 @@ mod tests {
     #[test]
     fn a_token_binds_one_key_and_each_later_key_ends_the_one_before() {
         let token = |secret: &str| {
-            Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms: 10, core_pin: "core".into() })
+            Some(OpenToken {
+                is_managed: false,
+                digest: digest(secret.as_bytes()),
+                expires_ms: 10,
+                core_pin: "core".into(),
+            })
         };
         let invited = EdgeRow { token: token("s"), ..EdgeRow::default() };
         assert!(admit(&invited, "k1", Some("s"), 11).unwrap_err().contains("expired"));

@@ -8,9 +8,15 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt, stream::unfold};
+use futures_util::{
+    StreamExt,
+    stream::{FuturesUnordered, unfold},
+};
 use tidemark_client::wire::edge::ServiceRights;
-use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
+use tokio::{
+    io::{AsyncRead, ReadBuf, ReadHalf},
+    time::{Instant, sleep},
+};
 
 use super::{
     Core,
@@ -24,8 +30,12 @@ use crate::{
     rows,
 };
 
-/// How long a provider may take before the next one is tried.
+/// How long a provider may take.
 const PROVIDER_MAX: Duration = Duration::from_secs(12);
+/// After this time the next provider is asked as well, and the first answer counts.
+const NEXT_PROVIDER_AFTER: Duration = Duration::from_secs(1);
+/// A provider that has failed, or was slower than a later one, is asked last for this time.
+const SUSPECT_FOR: Duration = Duration::from_secs(30);
 
 fn names(patterns: &[String], site: &str) -> bool {
     patterns.iter().any(|pattern| {
@@ -144,35 +154,49 @@ impl Core {
                 Err(_) => {}
             }
         }
-        while let Some((service, broker, load)) = self.least_loaded(&mut ways) {
-            let request = ServiceRequest { service: service.clone(), ..request.clone() };
-            let opened = match broker == self.site.config.broker_id {
-                true => self.open_here(request).await,
-                false => self.site.ask_peer(broker, &Request::Service(request)).await,
+        let (mut attempts, mut asked) = (FuturesUnordered::new(), Vec::new());
+        loop {
+            if let Some((service, broker, load)) = self.least_loaded(&mut ways) {
+                asked.push(service.clone());
+                let request = ServiceRequest { service: service.clone(), ..request.clone() };
+                attempts.push(async move { (self.open_at(broker, request).await, service, load) });
+            }
+            let answered = tokio::select! {
+                biased;
+                answered = attempts.next() => answered,
+                () = sleep(NEXT_PROVIDER_AFTER), if !ways.is_empty() => continue,
             };
-            match opened {
-                Ok(Opened { wire, brokers }) => {
+            match answered.ok_or_else(|| failure.clone())? {
+                (Ok(Opened { wire, brokers }), service, load) => {
                     audit("service opened", &service);
+                    let earlier = asked.into_iter().take_while(|other| *other != service);
+                    self.suspects.lock().extend(earlier.map(|other| (other, Instant::now())));
                     let (reader, writer) = tokio::io::split(wire);
-                    return Ok((
-                        Opened { wire: Box::new(tokio::io::join(Counted(reader, load), writer)), brokers },
-                        service,
-                    ));
+                    let wire = Box::new(tokio::io::join(Counted(reader, load), writer));
+                    return Ok((Opened { wire, brokers }, service));
                 }
-                Err(error) if named_site.is_some() || error.kind == ErrorKind::Temporary => failure = error,
-                Err(_) => {}
+                (Err(error), ..) if named_site.is_some() || error.kind == ErrorKind::Temporary => failure = error,
+                _ => {}
             }
         }
-        Err(failure)
+    }
+
+    async fn open_at(&self, broker: i32, request: ServiceRequest) -> Result<Opened> {
+        match broker == self.site.config.broker_id {
+            true => self.open_here(request).await,
+            false => self.site.ask_peer(broker, &Request::Service(request)).await,
+        }
     }
 
     /// Takes the next way to try, and counts it at once, so that streams which open together spread out.
     fn least_loaded(&self, ways: &mut Vec<(String, i32)>) -> Option<(String, i32, Arc<()>)> {
         let (mut loads, random) = (self.loads.lock(), self.site.client.environment().random());
         loads.retain(|_, load| Arc::strong_count(load) > 1);
+        let mut suspects = self.suspects.lock();
+        suspects.retain(|_, since| since.elapsed() < SUSPECT_FOR);
         let rank = |(service, broker): &(String, i32)| {
             let is_detour = service.starts_with("core/") && *broker != self.site.config.broker_id;
-            (loads.get(service).map_or(0, Arc::strong_count), is_detour, random.u64())
+            (suspects.contains_key(service), loads.get(service).map_or(0, Arc::strong_count), is_detour, random.u64())
         };
         let (service, broker) = ways.swap_remove((0..ways.len()).min_by_key(|place| rank(&ways[*place]))?);
         let load = loads.entry(service.clone()).or_default().clone();
@@ -187,5 +211,23 @@ impl Core {
         }
         let wire = self.session(&site)?.mux.open(Some(&request.service))?;
         within(PROVIDER_MAX, &format!("the edge {site}"), ask(wire, encode(&Request::Service(request)))).await
+    }
+
+    /// Asks an edge for the end of its log, through the broker that holds its link.
+    pub async fn open_log(&self, edge: &str, lines: usize) -> Result<Opened> {
+        self.catch_up().await?;
+        EdgeRow::of(&self.registry.rows(), edge)?;
+        match self.presence(edge).filter(|presence| presence.is_online(&self.brokers())) {
+            Some(link) if link.broker == self.site.config.broker_id => self.open_log_here(edge, lines).await,
+            Some(link) => self.site.ask_peer(link.broker, &Request::Log(edge.to_owned(), lines)).await,
+            None => {
+                Err(refused(format!("the edge {edge} is offline; `tidemark edge status {edge}` shows its last report")))
+            }
+        }
+    }
+
+    pub async fn open_log_here(&self, edge: &str, lines: usize) -> Result<Opened> {
+        let (wire, request) = (self.session(edge)?.mux.open(None)?, Request::Log(edge.to_owned(), lines));
+        within(PROVIDER_MAX, &format!("the edge {edge}"), ask(wire, encode(&request))).await
     }
 }

@@ -20,8 +20,9 @@ use tokio::{
 
 use super::{
     Core,
+    certificates::grant_for,
     presence::Presence,
-    registry::{CoreKeys, DOCUMENT, EdgeRow, KEYS, LABELS},
+    registry::{CoreKeys, DOCUMENT, EdgeRow, KEYS, OF_EDGE},
 };
 use crate::{
     error::{Result, printable, refused, temporary, within},
@@ -194,11 +195,15 @@ impl Core {
             return Err(temporary("a newer link has replaced it"));
         }
         let keys = CoreKeys::of(&self.registry.rows());
+        let grant = grant_for(&self.registry.rows(), name);
+        let package = hello.is_managed.then(|| self.package(&hello).ok().map(|package| digest_of(&package)));
         Ok(Notice {
+            grant,
+            lacks_package: package == Some(None),
             core_pin: keys.newest()?.pin.clone(),
             renews: row.is_renewal_due(self.site.now_ms()),
             next_pin: row.next_pin,
-            package: hello.is_managed.then(|| self.package(&hello).ok()).flatten().map(|package| digest_of(&package)),
+            package: package.flatten(),
             ping: *session.ping.borrow(),
             ..self.with_metadata_of(name, self.common_notice())
         })
@@ -221,8 +226,12 @@ impl Core {
             self.fenced.send_if_modified(|known| std::mem::replace(known, fenced) != *known);
             for session in self.all_sessions() {
                 let own = self.with_metadata_of(&session.name, Notice::default());
-                let sources =
-                    hash((common, own, row(&EdgeRow::key(&session.name)), row(&format!("{LABELS}{}", session.name))));
+                let sources = hash((
+                    common,
+                    own,
+                    row(&EdgeRow::key(&session.name)),
+                    OF_EDGE.map(|prefix| row(&format!("{prefix}{}", session.name))),
+                ));
                 if session.sources.swap(sources, Ordering::Relaxed) != sources {
                     session.changed.notify_one();
                 }
@@ -325,6 +334,11 @@ impl Core {
                 tokio::join!(Box::pin(self.take_sites(name, sites)), sleep(PAUSE / 5))
                     .0
                     .map(|()| Opened::with(Vec::new()))
+            }
+            Ok(Request::Certificate(public_key)) => {
+                let _recording = recording.lock().await;
+                sleep(PAUSE).await;
+                self.issue(name, &public_key, caller).map(|issued| Opened::with(encode(&issued)))
             }
             Ok(Request::Messages) => {
                 // An edge has one such stream, so that the limits of a stream are those of the edge.

@@ -69,6 +69,7 @@ impl Core {
             self.documents(&rows),
             edges.into_iter().map(|(name, row)| (labels_of(&rows, &name), name, row)).collect(),
         );
+        let harms = self.harms(&rows);
         drop(rows);
         let mut sites = BTreeMap::new();
         for (labels, name, row) in edges {
@@ -93,6 +94,12 @@ impl Core {
                 sites.insert(path, site);
             }
             sites.insert(name, own);
+        }
+        for (site, harm) in harms {
+            if let Some(own) = sites.get_mut(&site) {
+                own.state = SettingsState::Failed;
+                own.failures.push(harm);
+            }
         }
         sites
     }

@@ -14,9 +14,10 @@ use crate::{
     error::{Result, refused, temporary},
     host::{Wire, host_port},
     key::StoredKey,
-    message::{BYTES_MAX, Health, Notice, Report, Request, answer_packed, encode, receive, send},
+    message::{BYTES_MAX, Health, Notice, Opened, Report, Request, answer_packed, encode, receive, send},
     mux::{Mux, Side, UnreadBudget},
     site::{SKEW_MS_MAX, read_request},
+    site_log::SiteLog,
 };
 
 const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
@@ -53,6 +54,7 @@ impl Edge {
             () = self.follow_own_topics() => Ok(()),
             () = self.keep_sending_losses() => Ok(()),
             () = self.keep_sending_sites() => Ok(()),
+            () = self.keep_renewing() => Ok(()),
             () = self.await_token() => Ok(()),
         }
     }
@@ -72,11 +74,14 @@ impl Edge {
     async fn serve_streams(&self, mux: &Mux) -> Result<()> {
         loop {
             let (mut wire, site, mux) = (mux.accept().await?, self.site.clone(), mux.clone());
+            let is_managed = self.managed.outcome.borrow().is_some() || self.applier().is_some();
             self.site.spawn(async move {
                 let request = read_request(&mut wire).await;
                 let is_packed = request.as_ref().is_ok_and(Request::is_packed);
                 let outcome = match request {
                     Ok(Request::Service(request)) => site.open_exposed(request).await,
+                    Ok(Request::Log(_, lines)) if is_managed => Ok(Opened::with(encode(&SiteLog::of(&site, lines)))),
+                    Ok(Request::Log(..)) => Err(refused("the site shows its log only if it runs with --managed")),
                     Ok(_) => Err(refused("the core must not send this request")),
                     Err(error) => Err(error),
                 };
@@ -133,9 +138,8 @@ impl Edge {
                 );
             }
             self.site_health.lock().core_losses = notice.losses;
-            if let Some(digest) = &notice.package {
-                self.fetch_settings(digest, notice.is_restored).await?;
-            }
+            self.grant.send_if_modified(|known| known.replace(notice.grant.clone()) != *known);
+            self.follow_settings(&notice).await?;
             let mut mirrors = self.mirrors.lock();
             mirrors.take_if(|running| !running.are_for(&own));
             mirrors.get_or_insert_with(|| Mirrors::start(self, &own, &notice)).follow(self, last.as_ref(), &notice);

@@ -198,7 +198,8 @@ impl Edge {
             timeout_ms: config.timeout.as_millis() as u64,
             services: config.exposed.names(),
             past: Some(self.past()),
-            is_managed: machine.applier().is_some(),
+            is_managed: self.applier_as(Some(membership)).is_some(),
+            declines_settings: machine.applier_unless_declined().is_none(),
             is_core: self.below.is_some(),
         };
         let secured = async {

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     error::{LinkError, Result, temporary, within},
     host::Wire,
-    message::{BYTES_MAX, Health, Opened, Request, ServiceRequest, ask, encode, receive},
+    message::{BYTES_MAX, Grant, Health, Opened, Request, ServiceRequest, ask, encode, receive},
     mux::Mux,
     overview::Uplink,
     packed::packed,
@@ -44,6 +44,8 @@ pub(crate) struct Edge {
     pub(super) compresses: tokio::sync::watch::Sender<Option<bool>>,
     /// The address of the connection that ended last.
     pub(super) last_address: Mutex<String>,
+    /// What the core issues a certificate for, once it has said so.
+    pub(super) grant: tokio::sync::watch::Sender<Option<Option<Grant>>>,
 }
 
 impl Edge {
@@ -64,6 +66,7 @@ impl Edge {
             below,
             compresses: Default::default(),
             last_address: Mutex::default(),
+            grant: Default::default(),
         })
     }
 
@@ -85,6 +88,7 @@ impl Edge {
     pub async fn run(self: &Arc<Self>, of_own_edges: &(dyn Fn() -> Vec<String> + Sync)) {
         let mut work = Box::pin(async {
             While::new(self.site.host.changes(), || self.is_edge()).take().await;
+            tidemark_system::recent_log::keep(true);
             tokio::join!(self.release_work_when_informed(), async {
                 self.readiness.reach(&self.site, || self.prepare()).await;
                 tokio::join!(
@@ -93,6 +97,7 @@ impl Edge {
                     self.keep_connected(),
                     self.keep_checking(of_own_edges),
                     self.keep_applying(),
+                    self.keep_installing(),
                     self.keep_budget()
                 );
             });
@@ -122,6 +127,7 @@ impl Edge {
         let mut changes = self.table.subscribe();
         changes.mark_changed();
         while changes.changed().await.is_ok() {
+            self.note_missing_documents();
             self.site.ancestors.send_replace(self.identity().current.map(|own| own.ancestors).unwrap_or_default());
         }
     }
@@ -200,6 +206,8 @@ impl Edge {
         let mut of_mirrors = of_mirrors.unwrap_or_default();
         of_mirrors.problems.extend(self.site_health.lock().wait.map(str::to_owned));
         of_mirrors.problems.extend(self.budget_problem());
+        of_mirrors.problems.extend(self.settings_problem().into_iter().chain(self.certificate_problem()));
+        of_mirrors.problems.extend(self.site.backends.problems());
         let [bytes_today, bytes_this_month] = self.bytes_used().map(Some);
         Health {
             brokers: brokers.len() as u64,

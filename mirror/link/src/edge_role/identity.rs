@@ -43,6 +43,9 @@ pub(super) struct Membership {
     pub next_key: Option<StoredKey>,
     /// The key that a core knows which was restored from a backup.
     pub previous_key: Option<StoredKey>,
+    /// Whether the token has made this a managed site.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_managed: bool,
 }
 
 impl Edge {
@@ -87,7 +90,11 @@ impl Edge {
             key: StoredKey::generate(&sealer)?,
             next_key: None,
             previous_key: None,
+            is_managed: token.is_managed,
         };
+        if self.applier_as(Some(&new)).is_some() {
+            self.store_settings_of_token(token).await?;
+        }
         self.edit(&|identity| {
             if !identity.used_tokens.contains(&new.token)
                 && identity.pending.as_ref().is_none_or(|known| known.token != new.token)

@@ -2,9 +2,11 @@
 //! other brokers of the site reach the core through it.
 //!
 //! `identity` is the row of that topic, `dial` opens a connection, and `connection` serves it. `visitor` is an edge
-//! without a broker, for tests of what a core allows. `managed` has the core's settings, and `budget` counts bytes.
+//! without a broker, for tests of what a core allows. `managed` has the core's settings, `certificate` that of the
+//! site's ports, and `budget` counts bytes.
 
 mod budget;
+mod certificate;
 mod connection;
 mod dial;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]
@@ -16,6 +18,7 @@ mod mirrors;
 mod old_data;
 mod visitor;
 
+pub use certificate::placeholder_certificate;
 pub(crate) use edge_role::Edge;
 pub(crate) use managed::Below;
 pub use visitor::Visitor;

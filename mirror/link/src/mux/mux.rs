@@ -212,7 +212,7 @@ impl Shared {
         let mut written = Instant::now();
         loop {
             let (mut frames, pause_ms, is_abandoned) =
-                self.look(|state, now_ms| (state.transmit(now_ms), state.pacer.pause_ms(now_ms), state.is_abandoned));
+                self.look(|state, now_ms| (state.transmit(now_ms), state.pacer.pause_ms(now_ms), state.is_finished()));
             if frames.is_empty() && is_abandoned {
                 // The other side closes when it has read everything. Closing first could discard the last bytes.
                 writer.shutdown().await?;
@@ -240,7 +240,7 @@ impl Shared {
     }
 }
 
-/// One stream. Dropping it before its shutdown discards what was not sent, and the other side reads an error.
+/// One stream. If it is dropped before its shutdown, the other side reads an error after what was written.
 struct MuxStream {
     mux: Mux,
     id: u32,
@@ -274,6 +274,6 @@ impl AsyncWrite for MuxStream {
 
 impl Drop for MuxStream {
     fn drop(&mut self) {
-        self.mux.shared().change(|state, _| state.remove(self.id));
+        self.mux.shared().change(|state, now_ms| state.remove(self.id, now_ms));
     }
 }

@@ -31,6 +31,8 @@ const GROWTH_BYTES_MAX: usize = 48 << 20;
 /// A window is what the stream's reader takes in this time.
 const WINDOW_MS: usize = 4000;
 const UNSENT_BYTES_MAX: usize = 64 << 10;
+/// How long the last bytes of a dropped stream may wait before its reset. They may be the reason for the reset.
+const LINGER_MS: u64 = 5000;
 /// The limit on frames without data that wait for a peer which does not read.
 const CONTROL_BYTES_MAX: usize = 256 << 10;
 
@@ -77,6 +79,8 @@ struct Stream {
     has_sent_end: bool,
     has_their_end: bool,
     is_reset: bool,
+    /// When it was dropped with unsent bytes.
+    dropped_ms: Option<u64>,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -219,8 +223,10 @@ impl State {
             Frame::Data(_, data) => {
                 let left = stream.their_credit.checked_sub(data.len()).filter(|_| !stream.has_their_end);
                 stream.their_credit = left.ok_or("the other side sent more than a stream allows")?;
-                stream.unread.extend_from_slice(data);
-                self.set_unread(self.unread + data.len());
+                if stream.dropped_ms.is_none() {
+                    stream.unread.extend_from_slice(data);
+                    self.set_unread(self.unread + data.len());
+                }
             }
             Frame::End(_) => stream.has_their_end = true,
             Frame::Credit(_, bytes) => stream.credit = stream.credit.saturating_add(bytes as usize),
@@ -264,6 +270,13 @@ impl State {
             stream.writer.take().into_iter().for_each(Waker::wake);
             (self.last_sender, sent) = (id, sent + HEADER_BYTES + len);
         }
+        self.streams.retain(|id, stream| {
+            let stays = stream.dropped_ms.is_none_or(|ms| !stream.unsent.is_empty() && now_ms < ms + LINGER_MS);
+            if !stays && !stream.is_reset {
+                Frame::Reset(*id).write(&mut out);
+            }
+            stays
+        });
         if sent > 0 {
             self.pacer.on_sent(sent, now_ms);
             self.unanswered_since_ms.get_or_insert(now_ms);
@@ -350,12 +363,19 @@ impl State {
         Poll::Ready(())
     }
 
-    pub(super) fn remove(&mut self, id: u32) {
-        let Some(stream) = self.streams.remove(&id) else { return };
-        self.set_unread(self.unread - stream.unread.len());
-        if !(stream.is_reset || stream.has_sent_end && stream.has_their_end) {
+    pub(super) fn remove(&mut self, id: u32, now_ms: u64) {
+        let Some(mut stream) = self.streams.remove(&id) else { return };
+        self.set_unread(self.unread - std::mem::take(&mut stream.unread).len());
+        if !stream.unsent.is_empty() {
+            self.streams.insert(id, Stream { dropped_ms: Some(now_ms), ..stream });
+        } else if !(stream.is_reset || stream.has_sent_end && stream.has_their_end) {
             Frame::Reset(id).write(&mut self.control);
         }
+    }
+
+    /// Whether nothing more will be sent.
+    pub(super) fn is_finished(&self) -> bool {
+        self.is_abandoned && self.streams.values().all(|stream| stream.dropped_ms.is_none())
     }
 
     /// Keeps the first reason. What has arrived can still be read.

@@ -21,6 +21,12 @@ pub enum SettingsChange {
     RollBack,
     /// It is removed.
     Remove,
+    /// Like `Put`. A core that would show the secrets to its operators does not understand this.
+    #[doc(hidden)]
+    PutWithSecrets(Document),
+    /// It returns to the content of this revision.
+    #[doc(hidden)]
+    Return(u64),
 }
 
 /// The sites that get a change before the others.
@@ -77,11 +83,11 @@ impl SettingsRequest {
         }
         let before = documents.0.get(&name).cloned().unwrap_or_default();
         let current = match &self.change {
-            SettingsChange::Put(document) => Some(document.clone()),
+            SettingsChange::Put(document) | SettingsChange::PutWithSecrets(document) => Some(document.clone()),
             _ if before.revision == 0 => {
                 return Err(refused(format!("there is no document {name}; `tidemark edge settings list` shows them")));
             }
-            SettingsChange::RollBack => before.previous.clone(),
+            SettingsChange::RollBack | SettingsChange::Return(_) => before.previous.clone(),
             SettingsChange::Remove => None,
         };
         // A content that has reached only the first sites is never returned to.

@@ -9,6 +9,9 @@ use crate::key::digest;
 /// A regional site keeps the documents of its core under their names with this prefix.
 pub(crate) const FROM_ABOVE: &str = "core/";
 pub(crate) const PACKAGE_BYTES_MAX: usize = 4 << 20;
+/// The core replaces the value of a key with this prefix by a reference.
+#[doc(hidden)]
+pub const SECRET_KEY_PREFIX: &str = "secret.";
 /// Every site has this label without being given it.
 const NAME: &str = "name";
 
@@ -42,6 +45,18 @@ pub struct StoredDocument {
     pub wait_ms: u64,
 }
 
+/// A content that a document has had.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct Version {
+    pub revision: u64,
+    pub document: Option<Document>,
+    pub at_ms: Option<i64>,
+    pub principal: Option<String>,
+    pub is_rollback: bool,
+}
+
 /// Documents by their names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Documents(pub BTreeMap<String, StoredDocument>);
@@ -53,6 +68,14 @@ pub(crate) struct Package {
     pub settings: Settings,
     /// For the edges of a regional site.
     pub documents: Documents,
+    /// The secrets of its own settings, by their references. An edge seals them when they arrive.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, String>,
+}
+
+/// Returns the values that stand for secrets.
+pub(crate) fn references(settings: &Settings) -> impl Iterator<Item = &String> {
+    settings.values().flatten().filter(|(key, _)| key.starts_with(SECRET_KEY_PREFIX)).map(|(_, value)| value)
 }
 
 pub(crate) fn digest_of(content: &impl Serialize) -> String {
@@ -154,13 +177,13 @@ impl Documents {
     }
 }
 
-/// Two documents may set different keys of a topic, but a route is only ever taken whole.
+/// Two documents may set different keys of a topic, but a route or a bridge is only ever taken whole.
 fn check_agreement(site: &str, all: &[(&String, &Settings)]) -> Result<(), String> {
     let pairs = all.iter().enumerate().flat_map(|(at, one)| all[..at].iter().map(move |other| (other, one)));
     for ((first, one), (second, other)) in pairs.filter(|(one, other)| one.0 != other.0) {
         for (item, values, others) in one.iter().filter_map(|(item, values)| Some((item, values, other.get(item)?))) {
             let key = values.keys().find(|key| others.get(*key).is_some_and(|value| *value != values[*key]));
-            if key.is_some() || item.starts_with("routes.") && values != others {
+            if key.is_some() || (item.starts_with("routes.") || item.starts_with("bridges.")) && values != others {
                 let key = key.map(|key| format!("{key} in ")).unwrap_or_default();
                 return Err(format!(
                     "the documents {first} and {second} both select {site}, and disagree about {key}[{item}]"

@@ -11,6 +11,10 @@ use crate::error::printable;
 const SENTENCES_MAX: usize = 3;
 const SENTENCE_BYTES_MAX: usize = 400;
 
+/// The part of a failure that says that a change no longer spreads by itself.
+#[doc(hidden)]
+pub const HELD: &str = "is held, because the site has a new problem";
+
 /// Makes a broker's cluster follow settings.
 pub trait Applier: Send + Sync {
     /// Changes whatever differs from the settings, and takes back what earlier settings had. It is called again and again.
@@ -28,6 +32,11 @@ pub trait Notebook: Send + Sync {
     fn read(&self) -> Option<serde_json::Value>;
     /// Replaces it durably.
     fn write(&self, content: serde_json::Value) -> BoxFuture<'_, Result<(), String>>;
+    /// Returns the secret for which a value of the settings stands.
+    #[doc(hidden)]
+    fn secret(&self, _reference: &str) -> Option<String> {
+        None
+    }
 }
 
 /// The result of applying settings once.

@@ -7,14 +7,15 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tidemark_client::Client;
 use tidemark_link::settings::{Applied, Applier, Notebook, Settings};
-use tidemark_server::node::LocalLink;
+use tidemark_server::{auth::Authorizer, node::LocalLink};
 
-use super::routes::OwnRoute;
+use super::{routes::OwnRoute, users::OwnUser};
 use crate::failure::Failure;
 
 pub(crate) struct SiteApplier {
     pub broker: LocalLink,
     pub has_mqtt: bool,
+    pub authorizer: Option<std::sync::Arc<Authorizer>>,
 }
 
 /// What the settings have changed at a site. It is stored, so its names must stay.
@@ -28,6 +29,11 @@ pub(super) struct Changed {
     pub routes: BTreeMap<String, OwnRoute>,
     /// The routes whose names have since got other topics, oldest first.
     pub replaced_routes: Vec<(String, OwnRoute)>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub users: BTreeMap<String, OwnUser>,
+    /// What each bridge was stored with, and how it was listed then.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub bridges: BTreeMap<String, serde_json::Value>,
 }
 
 pub(super) struct Round<'a> {
@@ -60,6 +66,7 @@ impl Applier for SiteApplier {
 impl Round<'_> {
     async fn run(&mut self) -> Result<(), Failure> {
         let all = self.settings.keys().chain(self.changed.former.keys()).chain(self.changed.routes.keys());
+        let all = all.chain(self.changed.users.keys()).chain(self.changed.bridges.keys());
         let mut items = Vec::from_iter(all.cloned().collect::<BTreeSet<_>>());
         if items.is_empty() {
             return Ok(());
@@ -70,9 +77,11 @@ impl Round<'_> {
         // Topics come before what uses them, and a route that goes may make way for another.
         items.sort_by_key(|item| (!item.starts_with("topics."), self.settings.contains_key(item)));
         for item in items {
-            let result = match item.strip_prefix("routes.") {
-                Some(name) => self.route(&item, name).await,
-                None => self.values(&item).await,
+            let result = match item.split_once('.') {
+                Some(("routes", name)) => self.route(&item, name).await,
+                Some(("users", name)) => self.user(&item, name).await,
+                Some(("bridges", name)) => self.bridge(&item, name).await,
+                _ => self.values(&item).await,
             };
             match (result, self.settings.get(&item)) {
                 (Err(failure), _) => self.applied.failures.push(format!("[{item}] {}", failure.in_one_line())),
@@ -82,6 +91,13 @@ impl Round<'_> {
             }
         }
         self.save().await
+    }
+
+    pub fn secret(&self, reference: &str) -> Result<String, Failure> {
+        self.notebook.secret(reference).ok_or_else(|| {
+            Failure::new("the site has not got the password, which a core gives only to its own edges")
+                .next("apply the file at the regional site")
+        })
     }
 
     pub async fn save(&self) -> Result<(), Failure> {

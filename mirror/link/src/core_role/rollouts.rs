@@ -1,0 +1,207 @@
+//! Lets a change spread once its first sites work with it, and holds it at the first harm.
+//!
+//! Harm is any problem that a first site did not have before. The core does not know the kinds of problems, so it compares
+//! their texts without the figures.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures_util::FutureExt;
+use serde::{Deserialize, Serialize};
+use tidemark_client::Rows;
+use tidemark_jobs::Next;
+use tokio::time::Instant;
+
+use super::{
+    Core,
+    registry::{DOCUMENT, ROLLOUT},
+};
+use crate::{
+    error::Result,
+    rows,
+    settings::{FROM_ABOVE, HELD, SettingsPlan, SettingsState, StoredDocument, digest_of},
+};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A site's report can be this much older than its state. A shorter problem only begins the waiting time again.
+const HARM_LASTS: Duration = Duration::from_secs(8);
+/// A change that has not spread this long after its waiting time fails the check.
+const STUCK_AFTER_MS: u64 = 120_000;
+
+/// A change that waits for its first sites.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Rollout {
+    revision: u64,
+    begun_ms: i64,
+    /// The problems that each first site had before.
+    known: BTreeMap<String, BTreeSet<String>>,
+    /// Those that an earlier attempt has caused. A correction waits until they have ended.
+    lingering: BTreeSet<String>,
+    /// The site and its problem. It stays until an operator acts, because a refused device may not try again for hours.
+    harm: Option<(String, String)>,
+}
+
+/// What one broker has seen of a change.
+struct Watch {
+    document: StoredDocument,
+    begun_ms: i64,
+    works_since: Option<Instant>,
+    harmed_since: Option<Instant>,
+}
+
+fn outline(problem: &str) -> String {
+    digest_of(&problem.replace(|one: char| one.is_ascii_digit(), ""))
+}
+
+impl Rollout {
+    fn of(rows: &Rows, name: &str, document: &StoredDocument) -> Option<Self> {
+        let stored = document.first_sites.as_ref().and_then(|_| rows::get::<Self>(rows, &format!("{ROLLOUT}{name}")));
+        stored.filter(|own| own.revision == document.revision)
+    }
+}
+
+impl Core {
+    /// Returns the problems of a site. A regional site reports those of its edges as its own.
+    fn problems_of(&self, site: &str) -> Vec<String> {
+        let edge = site.split('/').next().unwrap_or(site);
+        let last = self.presence(edge);
+        let reported = last.iter().flat_map(|last| &last.health).flat_map(|health| health.problems.clone());
+        self.warnings(edge, last.as_ref()).into_iter().chain(reported).collect()
+    }
+
+    /// Returns the problems of all sites that a change concerns.
+    pub(super) fn outlines<'a>(&self, sites: impl Iterator<Item = &'a String>) -> BTreeMap<String, BTreeSet<String>> {
+        sites
+            .map(|site| (site.clone(), self.problems_of(site).iter().map(|problem| outline(problem)).collect()))
+            .collect()
+    }
+
+    /// Returns the rollout that a plan begins. `now` has the current problems of the sites.
+    pub(super) fn begin_rollout(
+        &self,
+        rows: &Rows,
+        name: &str,
+        plan: &SettingsPlan,
+        now: &BTreeMap<String, BTreeSet<String>>,
+    ) -> Rollout {
+        let Rollout { known: mut earlier, harm, .. } = Rollout::of(rows, name, &plan.before).unwrap_or_default();
+        let mut rollout = Rollout { revision: plan.after.revision, begun_ms: self.site.now_ms(), ..Rollout::default() };
+        for site in plan.after.first_sites.iter().flatten() {
+            let current = now.get(site).cloned().unwrap_or_default();
+            let known = earlier.remove(site).unwrap_or_else(|| current.clone());
+            rollout.lingering.extend(current.difference(&known).cloned());
+            rollout.known.insert(site.clone(), known);
+        }
+        // Another waiting time or further first sites are no correction.
+        rollout.harm =
+            harm.filter(|(site, _)| plan.after.revision == plan.before.revision && rollout.known.contains_key(site));
+        rollout
+    }
+
+    /// Returns a sentence for each site at which a change is held.
+    pub(super) fn harms(&self, rows: &Rows) -> Vec<(String, String)> {
+        let documents = self.documents(rows);
+        let harm = |(name, document)| {
+            let (site, problem) = Rollout::of(rows, name, document)?.harm?;
+            Some((site, format!("the change of {name} {HELD}: {problem}")))
+        };
+        documents.0.iter().map(|(name, document)| (name.as_str(), document)).filter_map(harm).collect()
+    }
+
+    /// Returns a sentence for each change that does not get past its first sites.
+    pub fn stuck_rollouts(&self) -> Vec<String> {
+        let (rows, now_ms) = (self.registry.rows(), self.site.now_ms());
+        let documents = self.documents(&rows);
+        let stuck = documents.0.iter().filter_map(|(name, document)| {
+            let rollout = Rollout::of(&rows, name, document)?;
+            let is_late = now_ms.abs_diff(rollout.begun_ms) > document.wait_ms.saturating_add(STUCK_AFTER_MS);
+            let sites = Vec::from_iter(rollout.known.into_keys().take(5)).join(", ");
+            (is_late || rollout.harm.is_some()).then(|| {
+                format!(
+                    "the change of the document {name} does not get past its first sites ({sites}); `tidemark edge list` shows \
+                     why, and `tidemark edge settings rollback {name} --yes` takes it back"
+                )
+            })
+        });
+        stuck.collect()
+    }
+
+    /// Never returns. Every broker of the core does this, and a restart begins the waiting time again.
+    pub(super) async fn spread_changes(&self) {
+        let job = self.site.job("link-rollout", "a change of the settings does not get past its first sites");
+        job.woken_by(self.registry.subscribe())
+            .pausing(CHECK_INTERVAL)
+            .run_with(BTreeMap::new, |watches, _| self.spread(watches).boxed())
+            .await;
+    }
+
+    async fn spread(&self, watches: &mut BTreeMap<String, Watch>) -> Result<Next> {
+        let documents = self.documents(&self.registry.rows());
+        watches.retain(|name, watch| documents.0.get(name) == Some(&watch.document));
+        let mut result = Ok(());
+        for (name, document) in
+            documents.0.iter().filter(|(name, one)| one.first_sites.is_some() && !name.starts_with(FROM_ABOVE))
+        {
+            let rollout = Rollout::of(&self.registry.rows(), name, document);
+            let begun_ms = rollout.as_ref().map_or(0, |own| own.begun_ms);
+            let new = || Watch { document: document.clone(), begun_ms, works_since: None, harmed_since: None };
+            let watch = watches.entry(name.clone()).or_insert_with(new);
+            if watch.begun_ms != begun_ms {
+                *watch = new();
+            }
+            result = result.and(self.judge(name, rollout, watch).await);
+        }
+        result.map(|()| if watches.is_empty() { Next::Woken } else { Next::Now })
+    }
+
+    async fn judge(&self, name: &str, rollout: Option<Rollout>, watch: &mut Watch) -> Result<()> {
+        let document = &watch.document;
+        let has_applied = |site: &&String| {
+            self.sites(site.split('/').next()).remove(*site).is_some_and(|own| {
+                own.is_online
+                    && own.is_managed
+                    && document.changes(site, &own.labels)
+                    && matches!(own.state, SettingsState::Applied | SettingsState::None)
+            })
+        };
+        let first = Vec::from_iter(document.first_sites.iter().flatten());
+        let applied = Vec::from_iter(first.iter().copied().filter(has_applied));
+        let mut new = Vec::new();
+        for (site, known) in rollout.iter().flat_map(|own| &own.known).filter(|(site, _)| applied.contains(site)) {
+            let problems = self.problems_of(site).into_iter();
+            new.extend(
+                problems.filter(|problem| !known.contains(&outline(problem))).map(|problem| (site.clone(), problem)),
+            );
+        }
+        let works = applied.len() == first.len() && new.is_empty();
+        let harm =
+            new.into_iter().find(|(_, problem)| rollout.iter().all(|own| !own.lingering.contains(&outline(problem))));
+        watch.works_since = works.then(|| watch.works_since.unwrap_or_else(Instant::now));
+        watch.harmed_since = harm.as_ref().map(|_| watch.harmed_since.unwrap_or_else(Instant::now));
+
+        let key = format!("{ROLLOUT}{name}");
+        let changes = if watch.harmed_since.is_some_and(|since| since.elapsed() >= HARM_LASTS) {
+            tracing::warn!(document = name, ?harm, "a first site has a new problem, so the change is held");
+            vec![rows::put(key, &Rollout { harm, ..rollout.clone().unwrap_or_default() })]
+        } else if watch.works_since.is_some_and(|since| since.elapsed().as_millis() >= document.wait_ms.into()) {
+            tracing::info!(document = name, "the first sites work with the change, so it goes to all");
+            let spread = StoredDocument { first_sites: None, wait_ms: 0, ..document.clone() };
+            rollout
+                .iter()
+                .map(|_| (key.clone(), None))
+                .chain([rows::put(format!("{DOCUMENT}{name}"), &spread)])
+                .collect()
+        } else {
+            return Ok(());
+        };
+        let mut decide = |rows: &Rows| {
+            let is_same =
+                self.documents(rows).0.get(name) == Some(document) && Rollout::of(rows, name, document) == rollout;
+            if is_same { changes.clone() } else { Vec::new() }
+        };
+        Ok(self.registry.update(&mut decide).await?)
+    }
+}
