@@ -92,8 +92,9 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "lib main",
             "arguments",
             "command",
+            "edge",
             "acl mqtt",
-            "device edge produce server",
+            "device produce server",
             "clock",
             "cluster",
             "topic",
@@ -104,7 +105,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "json",
-            "key_value output progress separator single_replicas time",
+            "key_value output progress separator single_replicas table_options time",
         ],
     ),
     (
@@ -146,7 +147,9 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "copies",
             "fuzz link operator",
             "core_role edge_role",
+            "site_log",
             "port site",
+            "backends",
             "config overview",
             "message proxy tls token",
             "mux packed rows",
@@ -325,6 +328,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
     (
         "server/devices",
         &[
+            "tidemark-messages",
             "tidemark-jobs",
             "tidemark-server-gateway",
             "tidemark-query",

@@ -4,6 +4,7 @@ mod adapters;
 mod commands;
 mod edges;
 mod import;
+mod ownership;
 mod registry;
 pub mod setup;
 mod tenants;

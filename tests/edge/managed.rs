@@ -1,6 +1,10 @@
 //! Settings that the core gives to its sites.
 
-use harness::{Broker, until};
+use harness::{
+    Broker,
+    mqtt::{Connect, Message, QOS1},
+    until,
+};
 
 use super::sites::*;
 use crate::{
@@ -30,7 +34,7 @@ rules = ["oven/# sensors"]
 "#;
 const MANAGED: &str = "--managed --mqtt 127.0.0.1:0";
 
-fn apply(core: &Broker, text: &str, flags: &str) -> CommandOutput {
+pub fn apply(core: &Broker, text: &str, flags: &str) -> CommandOutput {
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("bakeries.toml"), text).unwrap();
     cli(core, &format!("edge apply {}/bakeries.toml {flags}", home.path().display()))
@@ -252,4 +256,41 @@ fn a_queue_that_the_site_refuses_gets_no_topic_for_dead_letters() {
     );
     await_settings(&core, "a", "failed");
     assert!(!cli(&edge, "topic list").success().contains("dlq.work"));
+}
+
+#[test]
+fn a_new_problem_at_a_first_site_holds_the_change_and_fails_the_check() {
+    let core = core("").start();
+    let (a, b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    let rules = |filter| format!("select = {{}}\nmqtt.rules = [\"{filter} sensors\", \"# -\"]");
+    apply(&core, &rules("raw/#"), "--yes").success();
+    apply(&core, &rules("Raw/#"), "--yes --first a --watch 20s --no-wait").success();
+    let sensor = Connect { is_v3: true, ..Connect::persistent("sensor") };
+    let publish = |edge: &Broker| sensor.try_to(edge.port("mqtt")).ok()?.try_publish(&Message::new(QOS1, "raw/1", "x"));
+    until("the first site refuses", || publish(&a).is_none() && cli(&a, "cluster status").out.contains("raw/1"));
+    await_output(&core, "edge status a", "the change of bakeries is held");
+    assert!(cli(&core, "cluster status --check").out.contains("does not get past its first sites (a)"));
+    // A job that applies all files again releases nothing.
+    apply(&core, &rules("Raw/#"), "--yes --first a --watch 1s").fails_with("the change is held at a");
+    assert_eq!(publish(&b), Some(0));
+    let log = cli(&core, "edge logs a --json").json();
+    assert!(log["lines"].to_string().contains("raw/1") && log["memory_bytes"].as_u64() > Some(0), "{log}");
+    cli(&core, "edge settings rollback bakeries --yes").success();
+    until("the first site accepts again", || publish(&a) == Some(0));
+    assert!(!cli(&core, "cluster status").out.contains("first sites"));
+}
+
+#[test]
+fn a_second_rollback_needs_a_version_from_the_history() {
+    let core = core("").start();
+    let (edge, _own) = (bakery(&core, "a", "--managed"), join(&core, "b", ""));
+    [111_000, 222_000, 333_000].into_iter().for_each(|ms| drop(apply(&core, &retention(ms), "--yes").success()));
+    cli(&core, "edge settings rollback bakeries --yes").success();
+    cli(&core, "edge settings rollback bakeries --yes").fails_with("--to REVISION");
+    assert!(has_retention(&edge, 222_000));
+    assert!(cli(&core, "edge settings history bakeries").success().contains("as revision 2, by a rollback"));
+    cli(&core, "edge settings rollback bakeries --to 9 --yes").fails_with("does not have revision 9");
+    cli(&core, "edge settings rollback bakeries --to 1 --yes").success();
+    assert!(has_retention(&edge, 111_000));
+    cli(&core, "edge logs b").fails_with("--managed");
 }

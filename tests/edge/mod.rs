@@ -6,6 +6,7 @@ mod enrolment;
 mod keys;
 mod managed;
 pub mod middlebox;
+mod replacement;
 mod services;
 pub mod sites;
 mod table;

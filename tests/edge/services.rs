@@ -13,7 +13,7 @@ use rdkafka::{
 };
 
 use super::{
-    middlebox::{assert_reset, echo, greeted},
+    middlebox::{assert_reset, echo, greeted, serve},
     sites::*,
 };
 use crate::{program::cli, security::fixture::SecureBroker};
@@ -160,4 +160,46 @@ fn a_secured_core_applies_its_acls_to_edges_services_and_protected_topics() {
     let (_, open) = greeted(address).unwrap();
     core.run("acl remove ann alter service.a.hmi").success();
     assert_reset(open);
+}
+
+#[test]
+fn a_reply_arrives_although_a_reset_follows_it() {
+    const REPLY: &[u8] = b"413 too large";
+    // A socket that is closed with unread bytes sends a reset.
+    let service = serve(|mut client| client.read_exact(&mut [0]).and_then(|()| client.write_all(REPLY)));
+    let core = core("").start();
+    let _edge = join(&core, "a", &format!("--expose api={service}"));
+    let (_process, address) = forward(core.kafka(), "a/api");
+    let ask = || {
+        let (mut stream, mut reply) = (std::net::TcpStream::connect(address).unwrap(), [0; REPLY.len()]);
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.write_all(&[0; 20_000]).unwrap();
+        stream.read_exact(&mut reply).unwrap();
+        assert_eq!(reply, REPLY);
+    };
+    thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(|| (0..25).for_each(|_| ask())))));
+}
+
+#[test]
+fn a_silent_provider_is_passed_over_and_a_dead_backend_is_reported() {
+    let (port, backend) = (free_address(), free_address());
+    let core = core(&format!("--import ocr={port}")).start();
+    let frozen = join(&core, "p-1", &format!("--expose ocr={}", echo(b'1')));
+    let _second = join(&core, "p-2", &format!("--expose ocr={} --expose hmi={backend}", echo(b'2')));
+    cli(&core, "edge service set ocr --providers p-* --consumers u").success();
+    frozen.signal(rustix::process::Signal::STOP);
+    let mut open = Vec::new();
+    for _ in 0..5 {
+        // Without a second attempt, the core waits 12 s for the first.
+        let mut stream = std::net::TcpStream::connect(port).unwrap();
+        stream.set_read_timeout(Some(std::time::Duration::from_secs(10))).unwrap();
+        stream.read_exact(&mut [0]).unwrap();
+        open.push(stream);
+    }
+
+    let (_process, address) = forward(core.kafka(), "p-2/hmi");
+    assert!(greeted(address).is_err());
+    await_output(&core, "cluster status", "the exposed service hmi cannot be reached");
+    let _listener = std::net::TcpListener::bind(backend).unwrap();
+    until("the report ends", || !cli(&core, "edge status p-2").success().contains("cannot be reached"));
 }

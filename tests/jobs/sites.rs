@@ -40,7 +40,7 @@ impl Sites {
         until("the log has the link", || top.printed().contains("a test has made link-start fail"));
         std::fs::write(&list, "devices-start").unwrap();
 
-        let token = invite(&top, "region");
+        let token = invite(&top, "region --host region.example");
         let bucket = Bucket::new();
         std::fs::write(home.path().join("passwd"), "").unwrap();
         let region = ThreeBrokers::start_with(|id, options| {
@@ -55,6 +55,7 @@ impl Sites {
             );
             let options = tiered(with(options, &flags), &bucket).http().environment(FAILING, &list);
             options
+                .set("tidemark.join.certificate", &home.path().join(format!("{id}.pem")).to_string_lossy())
                 .set("default.replication.factor", "3")
                 .set("tidemark.remote.upload.ms", "500")
                 .set("tidemark.remote.recovery.ms", "600000")

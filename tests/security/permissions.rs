@@ -30,6 +30,7 @@ use tidemark_client::wire::{
     undo::{DescribeSetAsideRequest, PurgeTopicRequest, ReadSetAsideRequest, RestoreTopicRequest},
 };
 use tidemark_messages::{
+    access::AlterAccessRequest,
     repair::ManageRepairRequest,
     store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
 };
@@ -176,7 +177,7 @@ fn queue_cases(copy_id: Uuid) -> Vec<Case> {
     ]
 }
 
-fn administrators_cases() -> [Case; 25] {
+fn administrators_cases() -> [Case; 26] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
@@ -191,6 +192,7 @@ fn administrators_cases() -> [Case; 25] {
         case::<RestoreTopicRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<ManageRepairRequest>(|request, _| request.action = tidemark_messages::repair::TURN_ON)
             .needs(ALTER, CLUSTER),
+        case::<AlterAccessRequest>(|request, _| request.name = "other".into()).needs(ALTER, CLUSTER),
         case::<NoteDamageRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<SurveyStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<PurgeTopicRequest>(|request, _| request.name = "purged".into()).needs(DELETE, (2, "purged")),

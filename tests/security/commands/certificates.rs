@@ -76,3 +76,30 @@ fn a_secured_broker_gets_new_certificates_but_keeps_its_settings() {
     assert!(!workspace.path("new/127.0.0.1/server.properties").exists());
     assert!(workspace.read("new/admin/client.properties").contains(&address.to_string()));
 }
+
+#[test]
+fn the_ca_changes_while_clients_of_each_step_and_of_the_one_before_can_connect() {
+    let broker = SecureBroker::start("");
+    let workspace = &broker.workspace;
+    let keep_client = |name: &str| {
+        let mut settings = workspace.read("certs/admin/client.properties");
+        for (place, key) in ["ssl.truststore.location", "ssl.keystore.location"].into_iter().enumerate() {
+            let path = settings.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned();
+            workspace.write(&format!("{name}{place}.pem"), &workspace.read(&path));
+            settings = settings.replace(&path, &format!("{name}{place}.pem"));
+        }
+        workspace.write(&format!("{name}.properties"), &settings);
+    };
+    let works = |name: &str| broker.run(&format!("topic list --client-config {name}.properties")).code == Some(0);
+    keep_client("old");
+    broker.run("cert rotate certs switch").failed();
+    for (before, step) in [("old", "trust"), ("trust", "switch"), ("switch", "finish")] {
+        let reloads = || broker.process.printed().matches("certificates reloaded").count();
+        let known = reloads();
+        broker.run(&format!("cert rotate certs {step} --json")).success();
+        harness::until("the broker has the files", || reloads() > known);
+        keep_client(step);
+        assert!(works(before) && works(step), "{step}");
+    }
+    harness::until("the old CA is no longer trusted", || !works("trust"));
+}

@@ -53,6 +53,10 @@ impl Https {
 
     /// Sends `METHOD PATH` over HTTP/1.0, whose responses have no chunks.
     pub fn send(&self, line: &str, body: &str) -> HttpResponse {
+        self.try_send(line, body).unwrap()
+    }
+
+    pub fn try_send(&self, line: &str, body: &str) -> std::io::Result<HttpResponse> {
         let Self { address, headers, .. } = self;
         let socket = TcpStream::connect(address).unwrap();
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -61,19 +65,17 @@ impl Https {
             StreamOwned::new(ClientConnection::new(Arc::new(self.config()), address.ip().into()).unwrap(), socket);
         let media_type = if line.contains(" /topics") { "vnd.kafka.json.v2+json" } else { "json" };
         let content = format!("Content-Type: application/{media_type}\r\nContent-Length: {}", body.len());
-        stream
-            .write_all(format!("{line} HTTP/1.0\r\nHost: test\r\n{headers}{content}\r\n\r\n{body}").as_bytes())
-            .unwrap();
+        stream.write_all(format!("{line} HTTP/1.0\r\nHost: test\r\n{headers}{content}\r\n\r\n{body}").as_bytes())?;
         let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
+        stream.read_to_string(&mut response)?;
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let headers =
             head.lines().filter_map(|line| line.split_once(": ")).map(|(name, value)| (name.into(), value.into()));
-        HttpResponse {
+        Ok(HttpResponse {
             status: head.split(' ').nth(1).unwrap().parse().unwrap(),
             headers: headers.collect(),
             body: body.into(),
-        }
+        })
     }
 
     #[track_caller]

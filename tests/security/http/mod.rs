@@ -1,7 +1,7 @@
 //! HTTPS, logins, ACLs and quotas of the HTTP bridge, inside a broker and as `tidemark bridge`.
 
 mod admission;
-mod client;
+pub mod client;
 mod logins;
 mod permissions;
 mod setup;

@@ -193,6 +193,13 @@ fn changed_files_are_reloaded_without_a_failed_request() {
     let metrics = String::from_utf8(Http::connect(server.address("http")).get("/metrics").body).unwrap();
     assert!(metrics.contains("tidemark_certificate_expiry_days{listener=\"SSL\"} 5\n"), "{metrics}");
 
+    let ending =
+        dir.authority.intermediate("ending", |params| params.not_after = end - Duration::from_secs(2 * 86_400));
+    dir.write("server.pem", ending.issue("localhost") + &ending.pem);
+    server.await_log(&["the CA of the certificate expires soon"]);
+    let metrics = String::from_utf8(Http::connect(server.address("http")).get("/metrics").body).unwrap();
+    assert!(metrics.contains("tidemark_certificate_expiry_days{listener=\"SSL\"} 3\n"), "{metrics}");
+
     dir.write("server.pem", next.issue("localhost"));
     dir.write("ca.pem", &next.pem);
     eventually("the next authority is in use", TIMEOUT, || connect(&next, &next).metadata());

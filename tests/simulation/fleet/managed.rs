@@ -16,6 +16,7 @@ use super::{
 };
 use crate::plan::one_of;
 
+pub const PRIVATE: &str = "private";
 const PULSES: &str = "pulses";
 const SUMS: &str = "sums";
 const RETENTION: &str = "retention.ms";
@@ -32,13 +33,30 @@ pub fn change(sites: &mut Sites, random: &Random) {
     sites.await_link(CORE);
     sites.ask(CORE, async move |client| {
         let operator = Operator(client);
-        let change = match rolls_back && !operator.documents().await.unwrap().is_empty() {
-            true => SettingsChange::RollBack,
-            false => SettingsChange::Put(serde_json::from_value(document).unwrap()),
+        let change = match operator.history("all").await.unwrap().last().filter(|_| rolls_back) {
+            Some(last) if last.is_rollback => SettingsChange::Return(last.revision - 1),
+            Some(_) => SettingsChange::RollBack,
+            None => SettingsChange::Put(serde_json::from_value(document).unwrap()),
         };
         let request = SettingsRequest { name: "all".to_owned(), change, commits: true, ..SettingsRequest::default() };
         operator.change_settings(request).await.unwrap();
     });
+}
+
+/// Stores the document that keeps [`PRIVATE`] at the edge. The operator does that first on every new core.
+pub fn keep_private(sites: &mut Sites) {
+    let settings = json!({format!("topics.{PRIVATE}"): {"tidemark.link.mirror": "false"}});
+    let document =
+        serde_json::from_value(json!({"select": {"name": [name_of(sites.edge)]}, "settings": settings})).unwrap();
+    let (name, change) = (PRIVATE.to_owned(), SettingsChange::Put(document));
+    let request = SettingsRequest { name, change, commits: true, ..SettingsRequest::default() };
+    sites.ask(CORE, async move |client| drop(Operator(client).change_settings(request).await.unwrap()));
+}
+
+pub fn check_private(sites: &mut Sites) {
+    let copy = format!("{}.{PRIVATE}", name_of(sites.edge));
+    let crossed = sites.ask(sites.edge - 1, async move |client| clients::read(&client, &copy).await);
+    assert!(crossed.is_empty(), "records have crossed the link against a document: {crossed:?}");
 }
 
 /// Returns how the edge differs from what the core has for it.

@@ -119,6 +119,9 @@ impl Sites {
         let token = if site == CORE { None } else { self.token(site) };
         self.restart(site, Some(SimDisk::new()), token);
         self.await_link(site);
+        if site == CORE {
+            super::managed::keep_private(self);
+        }
     }
 
     pub fn back_up(&mut self, site: i32, path: &Path) {

@@ -143,8 +143,11 @@ impl Story {
     fn take(&mut self, step: Step, site: i32) {
         tracing::info!(?step, site, last_number = self.last_number, "STEP");
         let edge = self.sites.edge;
+        managed::check_private(&mut self.sites);
         match step {
             Step::Readings => {
+                self.sites
+                    .ask(edge, async |client| clients::write(client, managed::PRIVATE, &[1], Random::seeded(1)).await);
                 let (written_ms, written) = (wall_ms(), self.write(edge, READINGS.to_owned()));
                 self.book.owed.extend(written.into_iter().map(|number| (number, written_ms)));
             }
@@ -304,6 +307,7 @@ impl Story {
             }
             self.sites.world.pass(3000);
         }
+        managed::check_private(&mut self.sites);
         let sent = self.sent_work();
         let mut both = self.site(edge).knows.finished.clone();
         both.extend(self.site(edge - 1).knows.finished.iter().filter(|one| sent.contains(one)));
