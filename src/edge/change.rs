@@ -127,7 +127,11 @@ impl SiteOptions {
 
     async fn grant_hosts(&self, name: &str, shared: &Shared) -> Result<(), Failure> {
         if !self.host.is_empty() {
-            let hosts = self.host.iter().map(|host| host.trim().to_ascii_lowercase()).filter(|host| host != "none");
+            let hosts = self
+                .host
+                .iter()
+                .map(|host| host.trim().trim_end_matches('.').to_ascii_lowercase())
+                .filter(|host| host != "none");
             output::note(&match shared.operator().await?.hosts(name, Some(hosts.collect())).await?.join(", ") {
                 none if none.is_empty() => {
                     format!("{name} gets no further certificate; its last one stays valid until it expires")

@@ -88,6 +88,9 @@ pub(crate) struct List {
 
 /// Describes a refused key, and the command that admits it.
 fn refusal(Knock { name, fingerprint, address, reason, .. }: &Knock, edges: &[EdgeDescription]) -> String {
+    if reason.ends_with("--managed") {
+        return format!("a machine at {address} is refused: {reason}");
+    }
     let has_joined =
         edges.iter().any(|edge| edge.name == *name && matches!(edge.state, EdgeState::Online | EdgeState::Offline));
     let replace = if has_joined { " --replace" } else { "" };

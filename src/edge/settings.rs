@@ -37,7 +37,7 @@ Examples:
   tidemark edge settings history bakeries
 
 The core keeps the last 20 versions. `rollback --to REVISION` without --yes shows how one differs. With --json, a line for each:
-  {\"revision\":1,\"document\":{\"select\":{},\"settings\":{}},\"at_ms\":1790000000000,\"principal\":\"User:admin\",\"is_rollback\":false}";
+  {\"revision\":1,\"document\":{\"select\":{},\"settings\":{}},\"at_ms\":1790000000000,\"principal\":\"User:admin\",\"is_rollback\":false,\"is_partial\":false}";
 
 const DELETE_EXAMPLES: &str = "\
 Examples:
@@ -124,7 +124,20 @@ async fn history(name: &str, shared: &Shared) -> Result<(), Failure> {
         };
         let [at, by] =
             [one.at_ms.map(crate::time::format), one.principal.clone()].map(|text| text.unwrap_or("-".to_owned()));
-        (json!(one), [one.revision.to_string(), at, by, content + if one.is_rollback { ", by a rollback" } else { "" }])
+        (
+            json!(one),
+            [
+                one.revision.to_string(),
+                at,
+                by,
+                [
+                    content.as_str(),
+                    if one.is_rollback { ", by a rollback" } else { "" },
+                    if one.is_partial { ", only at its first sites" } else { "" },
+                ]
+                .concat(),
+            ],
+        )
     });
     Ok(output::list(shared.json, ["REVISION", "TIME", "BY", "CONTENT"], rows)?)
 }

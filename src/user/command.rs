@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
 use serde_json::json;
-use tidemark_client::{Admin, ClientError, error::Subject, wire::scram::Mechanism};
+use tidemark_client::{Admin, ClientError, admin::AclFilter, error::Subject, wire::scram::Mechanism};
 use tidemark_messages::access::{AlterAccessRequest, LOG_OUT};
 
 use super::password;
@@ -117,6 +117,19 @@ impl User {
         let admin = self.bootstrap.client().await?.admin();
         for mechanism in self.require(&admin).await? {
             self.unless_cut_off(admin.delete_scram_credential(&self.name, mechanism).await)?;
+        }
+        let principal = format!("User:{}", self.name);
+        if !self.is_caller()
+            && admin
+                .describe_acls(&AclFilter::default())
+                .await
+                .is_ok_and(|all| all.iter().any(|acl| acl.principal == principal))
+        {
+            output::note(&format!(
+                "the next user with this name gets its ACLs and any tenant that it administers; `tidemark acl delete {0} --all` and \
+                 `tidemark tenant set TENANT --remove-administrator {0}` prevent that",
+                self.name
+            ));
         }
         self.report("removed")
     }

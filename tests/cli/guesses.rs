@@ -23,7 +23,7 @@ fn a_refused_guess_gets_a_tip_that_does_no_harm() {
         ("topic delete t --yes", "needs no confirmation; --dry-run"),
         ("topic delete t --pretend", "unexpected argument"),
         ("-b 127.0.0.1:1 topic list", "options follow"),
-        ("user describe", "create, list, password, delete"),
+        ("user describe", "create, list, password, logout, delete"),
     ] {
         let refused = without_broker(&Vec::from_iter(line.split(' ')));
         assert!(refused.code == Some(1) && refused.err.contains(tip) && !refused.err.contains("'-- -"), "{refused:?}");

@@ -124,6 +124,11 @@ fn every_kind_of_thing_is_granted_limited_deleted_and_kept_from_the_next_tenant(
         }
     }
     run_as(&broker, "sam", "route add shop.r --from shop.t --to shop.u").success();
+    run_as(&broker, "sam", "route add acme.alarm --from shop.t --to shop.u").fails_with("are reserved");
+    run_as(&broker, "ann", "user delete acme.bob").fails_with("--remove-administrator acme.bob");
+    broker.run("tenant set shop --plain-mqtt").success();
+    run_as(&broker, "sam", "acl allow * write --mqtt tele/# --tenant shop").success();
+    run_as(&broker, "sam", "tenant set shop --max-devices 99999").failed();
     let described = run_as(&broker, "ann", "tenant describe acme").success();
     for part in ["acme.in", "acme.r", "dlq.acme.v", "acme.bob", "hono.event.acme", "3 used, at most 3"] {
         assert!(described.contains(part) && !described.contains("shop"), "{part} in {described}");
@@ -165,6 +170,7 @@ fn an_offline_site_gives_nothing_of_a_former_tenant_to_the_next() {
     until("the new device is at the edge", || next.begin(&edge, "POST /telemetry", &[], "new").receive().status == 202);
     until("only the new reading is there", || core.run("consume plant.hono.telemetry.farm").out == "new\n");
     assert_eq!(pump.post(&edge), 401);
+    until("no loss is reported", || core.run("cluster status --check").code == Some(0));
 }
 
 #[test]

@@ -281,6 +281,31 @@ fn a_new_problem_at_a_first_site_holds_the_change_and_fails_the_check() {
 }
 
 #[test]
+fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
+    let core = core("").start();
+    let (a, b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    let rules = |all| format!("select = {{}}\nmqtt.rules = [{all}]\n");
+    apply(&core, &rules(r#""raw/# sensors""#), "--yes").success();
+    for (wrong, words) in
+        [(r##""Raw/# sensors", "# -""##, "messages are refused"), (r#""Raw/# sensors""#, "match no rule")]
+    {
+        apply(&core, &rules(wrong), "--yes --first a --watch 1m --no-wait").success();
+        until(words, || {
+            Connect::default()
+                .try_to(a.port("mqtt"))
+                .map(|mut own| own.try_publish(&Message::new(QOS1, "raw/1", "x")))
+                .ok();
+            cli(&core, "edge status a").out.contains(words)
+        });
+        apply(&core, &(rules(wrong) + "topics.unrelated = {}"), "--yes")
+            .fails_with("still has the change that is held at a");
+    }
+    client(&b).publish("raw/1", "kept");
+    await_values(&b, "sensors", "kept");
+    assert!(cli(&core, "edge settings history bakeries").success().contains("only at its first sites"));
+}
+
+#[test]
 fn a_second_rollback_needs_a_version_from_the_history() {
     let core = core("").start();
     let (edge, _own) = (bakery(&core, "a", "--managed"), join(&core, "b", ""));

@@ -42,6 +42,21 @@ fn a_new_machine_keeps_what_the_documents_keep_without_a_flag_and_without_a_link
 }
 
 #[test]
+fn an_unmanaged_machine_that_is_admitted_by_its_key_does_not_replace_a_managed_one() {
+    let core = core("").start();
+    let unmanaged = join(&core, "a", "");
+    let fingerprint = status(&core, "a")["fingerprint"].as_str().unwrap().to_owned();
+    let managed = site(&format!("--managed --join {}", invite(&core, "a --replace"))).start();
+    until("the managed machine has joined", || status(&core, "a")["settings"]["is_managed"] == true);
+    drop(managed);
+    produce(&unmanaged, "private", "1");
+    await_output(&core, "edge list --refused", &fingerprint);
+    cli(&core, &format!("edge admit a {fingerprint} --replace")).success();
+    await_output(&unmanaged, "edge status", "so it needs --managed");
+    cli(&core, "consume a.private").error();
+}
+
+#[test]
 fn users_acls_and_bridges_come_from_a_document_that_shows_no_secret() {
     const SECRET: &str = "a-password-of-the-ovens";
     let (core, home) = (core("").start(), tempfile::tempdir().unwrap());
@@ -89,20 +104,20 @@ fn users_acls_and_bridges_come_from_a_document_that_shows_no_secret() {
 fn the_retained_messages_return_and_are_not_published_again() {
     let mut core = core(&format!("{MQTT} --mqtt-sites")).start();
     let former = join(&core, "a", MQTT);
-    [("config/mode", "eco"), ("state", "old")]
+    [("config/mode", "eco"), ("state", "old"), ("gone", "x")]
         .iter()
         .for_each(|(name, value)| retain(&mut client(&former), name, value));
-    await_values(&core, "mqtt", "eco old");
+    await_values(&core, "mqtt", "eco old x");
     drop(former);
     let token = invite(&core, "a --replace");
     core.terminate();
     let edge = site(&format!("{MQTT} --join {token}")).start();
-    retain(&mut client(&edge), "state", "new");
+    [("gone", ""), ("state", "new")].iter().for_each(|(name, value)| retain(&mut client(&edge), name, value));
     let core = core.restart();
     await_output(&edge, "edge status", "online");
     until("the messages have returned", || edge.printed().contains("has returned the retained messages"));
     client(&edge).subscribed("#", 1).gets("eco new");
-    await_values(&core, "mqtt", "eco old new");
+    await_values(&core, "mqtt", "eco old x new");
     await_values(&edge, "mqtt", "new");
 }
 
@@ -123,6 +138,9 @@ fn devices_trust_each_machine_of_a_site_for_the_names_that_it_was_granted() {
         let flags = format!("--join {} --join-certificate {}/{file}", invite(&core, arguments), home.path().display());
         site(&format!("{flags} --device-http https://127.0.0.1:0")).start()
     };
+    std::fs::write(home.path().join("own.pem"), "a key").unwrap();
+    let refused = site(&format!("--join-certificate {}/own.pem", home.path().display())).try_start().err().unwrap();
+    assert!(refused.contains("would be overwritten"), "{refused}");
     let first = start("a", "first.pem");
     await_output(&core, "edge status a", "edge set a --host HOST");
     cli(&core, "edge set a --host plant.example:8883").fails_with("leave out any port");

@@ -178,6 +178,9 @@ pub(crate) struct Report {
     pub pong: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<Outcome>,
+    /// The kinds of things that a managed site has refused under its current settings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refusals: Vec<String>,
     /// The number of this connection, once the edge has stored it.
     pub links: u64,
     pub now_ms: i64,

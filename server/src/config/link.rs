@@ -59,6 +59,8 @@ impl LinkSettings {
                 format!("{ADVERTISED} is set, but {LISTENER} (--edge-listen) is not"),
             ));
         }
+        // The program that assembles the process keeps this file.
+        given("tidemark.join.certificate");
         // The link looks the budgets up while it runs, because they can change.
         tidemark_wire::edge::BUDGETS.into_iter().try_for_each(|key| settings.value::<i64>(key).map(drop))?;
         Ok(Self {

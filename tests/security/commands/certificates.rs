@@ -78,6 +78,24 @@ fn a_secured_broker_gets_new_certificates_but_keeps_its_settings() {
 }
 
 #[test]
+fn a_port_that_asks_for_no_certificate_knows_when_its_ca_ends() {
+    let broker = SecureBroker::start("tidemark.http.listener=http://127.0.0.1:0");
+    let key = rcgen::KeyPair::from_pem(&broker.workspace.read("certs/ca/ca-key.pem")).unwrap();
+    let subject = broker.run("cert show certs/ca.pem --json").json()["subject"].as_str().unwrap().to_owned();
+    let mut ending = rcgen::CertificateParams::default();
+    ending.distinguished_name.push(rcgen::DnType::CommonName, subject.strip_prefix("CN=").unwrap());
+    ending.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let left = std::time::Duration::from_secs(5 * 86_400 + 3600);
+    ending.not_after = rcgen::date_time_ymd(1970, 1, 1) + std::time::UNIX_EPOCH.elapsed().unwrap() + left;
+    broker.workspace.write("certs/127.0.0.1/ca.pem", &ending.self_signed(&key).unwrap().pem());
+    harness::until("the metric has the CA's days", || {
+        let page = harness::http::Http::connect(broker.https()).get("/metrics").body;
+        String::from_utf8_lossy(&page).contains("expiry_days{listener=\"SASL_SSL\"} 5\n")
+    });
+    assert_eq!(broker.run("cluster status --check").code, Some(1));
+}
+
+#[test]
 fn the_ca_changes_while_clients_of_each_step_and_of_the_one_before_can_connect() {
     let broker = SecureBroker::start("");
     let workspace = &broker.workspace;

@@ -83,6 +83,7 @@ impl Core {
         let (name, prefix) = (&hello.name, format!("{}.", hello.name));
         let judged =
             EdgeRow::of(&self.registry.rows(), name).and_then(|before| Ok((before.admit(applicant, now_ms)?, before)));
+        let judged = judged.and_then(|rows| self.check_successor(hello).map(|()| rows));
         let (after, before) = judged.inspect_err(|error| self.note_knock(applicant, caller, error))?;
         if ancestors.contains(&hello.cluster) || ancestors.len() > ANCESTORS_MAX {
             return Err(refused("the link would close a cycle, because this site is the core itself or lies above it"));
@@ -117,6 +118,20 @@ impl Core {
             self.site.prepare_topic(&registry, &CORE_DEVICES).await?;
         }
         self.note_lost_past(hello).await
+    }
+
+    /// A machine that was admitted by its key, or has an older release, does not know that the former one was managed.
+    fn check_successor(&self, hello: &Hello) -> Result<()> {
+        let is_successor = |last: Presence| last.hello.is_managed && last.hello.cluster != hello.cluster;
+        if hello.is_managed || hello.declines_settings || !self.site.host.has_ownership() {
+            return Ok(());
+        }
+        match self.presence(&hello.name).is_some_and(is_successor) {
+            true => Err(refused(
+                "it replaces a managed machine and would send what the documents keep, so it needs --managed",
+            )),
+            false => Ok(()),
+        }
     }
 
     /// A new link replaces the current one, unless that belongs to another process which still responds. Two clones that

@@ -105,12 +105,7 @@ impl Core {
         let is_managed = has_level && self.presence(name).is_some_and(|last| last.hello.is_managed);
         let mut decide = |rows: &_| {
             core_pin.clone_from(&CoreKeys::of(rows).newest()?.pin);
-            let token = Some(OpenToken {
-                digest: digest(secret.as_bytes()),
-                expires_ms,
-                core_pin: core_pin.clone(),
-                is_managed,
-            });
+            let token = Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms, core_pin: core_pin.clone() });
             let row = rows::put(EdgeRow::key(name), &EdgeRow { token, ..EdgeRow::open_for(rows, invitation)? });
             Ok(self.relabelled(rows, name, &invitation.labels)?.into_iter().chain([row]).collect())
         };

@@ -11,7 +11,7 @@ use tidemark_client::{RowChanges, Rows};
 use super::{
     Core,
     registry::{DOCUMENT, EdgeRow, LABELS, ROLLOUT},
-    versions,
+    rollouts, versions,
 };
 use crate::{
     error::{Result, refused, temporary},
@@ -140,6 +140,17 @@ impl Core {
                 ));
             }
             let plan = plan.insert(new);
+            if !request.releases {
+                rollouts::check_release(rows, name, plan)?;
+            }
+            let is_selected = |site: &str, labels| plan.after.current.iter().any(|own| own.selects(site, labels));
+            let mut below =
+                plan.sites.iter().filter(|(site, own)| site.contains('/') && is_selected(site, &own.labels));
+            if let Some((site, _)) = below.next().filter(|_| !secrets.is_empty()) {
+                return Err(refused(format!(
+                    "passwords do not pass a regional site, so they would not reach {site}; apply the file there"
+                )));
+            }
             let mut changes = secrets.clone();
             if plan.after.current.is_none() {
                 changes.extend(self.forget_removed(rows, name));

@@ -35,6 +35,8 @@ pub(super) struct Presence {
     pub pin: String,
     pub health: Option<Health>,
     pub settings: Option<crate::settings::Outcome>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refusals: Vec<String>,
     pub skew_ms: Option<i64>,
     /// The address of a clone that was refused during this link.
     pub clone: Option<String>,

@@ -88,9 +88,6 @@ pub(super) struct OpenToken {
     pub digest: String,
     pub expires_ms: i64,
     pub core_pin: String,
-    /// Whether it replaces a managed machine.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_managed: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -172,10 +169,6 @@ impl EdgeRow {
         };
         match self.token.as_ref().filter(|token| presented.as_ref() == Some(&token.digest)) {
             Some(token) if now_ms > token.expires_ms => Err(refusal("the token has expired")),
-            // An older release does not see that in the token, and would send what the documents keep at the site.
-            Some(token) if token.is_managed && !hello.is_managed && !hello.declines_settings => Err(refused(format!(
-                "the former machine of {name} was managed, and this one would lack its settings; start it with --managed"
-            ))),
             Some(_) => Ok(Self { token: None, used_token: presented, is_revoked: false, ..new_key }),
             None if self.is_revoked => Err(refusal(&format!("the edge {name} was revoked"))),
             None if self.pin.as_deref() == Some(pin) => Ok(same_key),
@@ -206,12 +199,7 @@ mod tests {
     #[test]
     fn a_token_binds_one_key_and_each_later_key_ends_the_one_before() {
         let token = |secret: &str| {
-            Some(OpenToken {
-                is_managed: false,
-                digest: digest(secret.as_bytes()),
-                expires_ms: 10,
-                core_pin: "core".into(),
-            })
+            Some(OpenToken { digest: digest(secret.as_bytes()), expires_ms: 10, core_pin: "core".into() })
         };
         let invited = EdgeRow { token: token("s"), ..EdgeRow::default() };
         assert!(admit(&invited, "k1", Some("s"), 11).unwrap_err().contains("expired"));

@@ -1,6 +1,6 @@
 //! Lets a change spread once its first sites work with it, and holds it at the first harm.
 //!
-//! Harm is any problem that a first site did not have before. The core does not know the kinds of problems, so it compares
+//! Harm is any problem, and any kind of refusal, that a first site did not have before. The core does not know the kinds of problems, so it compares
 //! their texts without the figures.
 
 use std::{
@@ -19,7 +19,7 @@ use super::{
     registry::{DOCUMENT, ROLLOUT},
 };
 use crate::{
-    error::Result,
+    error::{Result, refused},
     rows,
     settings::{FROM_ABOVE, HELD, SettingsPlan, SettingsState, StoredDocument, digest_of},
 };
@@ -29,6 +29,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const HARM_LASTS: Duration = Duration::from_secs(8);
 /// A change that has not spread this long after its waiting time fails the check.
 const STUCK_AFTER_MS: u64 = 120_000;
+
+/// Such a problem cannot be left over from earlier settings.
+const SINCE_CHANGE: &str = "with these settings, ";
 
 /// A change that waits for its first sites.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,13 +66,36 @@ impl Rollout {
     }
 }
 
+/// Whether a plan keeps all that a waiting change has changed, so that it corrects nothing.
+fn repeats_change(SettingsPlan { before, after, .. }: &SettingsPlan) -> bool {
+    let [old, held, new] =
+        [&before.previous, &before.current, &after.current].map(|one| one.clone().unwrap_or_default());
+    let mut changed = old
+        .settings
+        .keys()
+        .chain(held.settings.keys())
+        .filter(|item| old.settings.get(*item) != held.settings.get(*item));
+    new.select == held.select && changed.all(|item| new.settings.get(item) == held.settings.get(item))
+}
+
+/// Refuses an edit that would take a held change to all sites on the way.
+pub(super) fn check_release(rows: &Rows, name: &str, plan: &SettingsPlan) -> Result<()> {
+    match Rollout::of(rows, name, &plan.before).and_then(|own| own.harm) {
+        Some((site, problem)) if plan.after.first_sites.is_none() && repeats_change(plan) => Err(refused(format!(
+            "the file still has the change that is held at {site} ({problem}); correct that too, or add --all to give it to all sites"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 impl Core {
     /// Returns the problems of a site. A regional site reports those of its edges as its own.
     fn problems_of(&self, site: &str) -> Vec<String> {
         let edge = site.split('/').next().unwrap_or(site);
         let last = self.presence(edge);
         let reported = last.iter().flat_map(|last| &last.health).flat_map(|health| health.problems.clone());
-        self.warnings(edge, last.as_ref()).into_iter().chain(reported).collect()
+        let refusals = last.iter().flat_map(|last| &last.refusals).map(|kind| format!("{SINCE_CHANGE}{kind}"));
+        self.warnings(edge, last.as_ref()).into_iter().chain(reported).chain(refusals).collect()
     }
 
     /// Returns the problems of all sites that a change concerns.
@@ -95,9 +121,7 @@ impl Core {
             rollout.lingering.extend(current.difference(&known).cloned());
             rollout.known.insert(site.clone(), known);
         }
-        // Another waiting time or further first sites are no correction.
-        rollout.harm =
-            harm.filter(|(site, _)| plan.after.revision == plan.before.revision && rollout.known.contains_key(site));
+        rollout.harm = harm.filter(|(site, _)| repeats_change(plan) && rollout.known.contains_key(site));
         rollout
     }
 
@@ -177,8 +201,9 @@ impl Core {
             );
         }
         let works = applied.len() == first.len() && new.is_empty();
-        let harm =
-            new.into_iter().find(|(_, problem)| rollout.iter().all(|own| !own.lingering.contains(&outline(problem))));
+        let harm = new.into_iter().find(|(_, problem)| {
+            problem.starts_with(SINCE_CHANGE) || rollout.iter().all(|own| !own.lingering.contains(&outline(problem)))
+        });
         watch.works_since = works.then(|| watch.works_since.unwrap_or_else(Instant::now));
         watch.harmed_since = harm.as_ref().map(|_| watch.harmed_since.unwrap_or_else(Instant::now));
 

@@ -264,7 +264,7 @@ impl Core {
 
     async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<Infallible> {
         loop {
-            let Report { mut health, next_pin, pong, settings, links, now_ms: their_ms } =
+            let Report { mut health, next_pin, pong, settings, refusals, links, now_ms: their_ms } =
                 receive(&mut reader, SMALL_BYTES_MAX).await?;
             session.pong.send_replace(pong);
             health.problems.iter_mut().for_each(|problem| *problem = printable(problem));
@@ -272,6 +272,7 @@ impl Core {
             let pin = {
                 let mut presence = session.presence.lock();
                 presence.settings = settings.map(Outcome::bounded);
+                presence.refusals = refusals.iter().map(|kind| printable(kind)).collect();
                 presence.hello.past.iter_mut().for_each(|past| past.links = links);
                 (presence.health, presence.skew_ms, presence.seen_ms) =
                     (Some(health), Some(their_ms.saturating_sub(now_ms)), now_ms);

@@ -34,6 +34,9 @@ pub(super) fn history(rows: &Rows, name: &str, stored: &StoredDocument) -> Vec<V
     if stored.revision > all.last().map_or(0, |last| last.revision) {
         all.push(Version { revision: stored.revision, document: stored.current.clone(), ..Version::default() });
     }
+    if let Some(last) = all.last_mut() {
+        last.is_partial = stored.first_sites.is_some();
+    }
     all
 }
 

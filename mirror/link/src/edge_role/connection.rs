@@ -169,8 +169,11 @@ impl Edge {
         loop {
             let (pong, next_pin) = answers.borrow_and_update().clone();
             let settings = self.managed.outcome.borrow().clone();
+            let refusals =
+                settings.as_ref().map(|own| self.managed.refusals.lock().update(own, self.site.host.refusals()));
             let report = Report {
-                health: self.health_for_core(encode(&settings).len()),
+                health: self.health_for_core(encode(&(&settings, &refusals)).len()),
+                refusals: refusals.unwrap_or_default(),
                 settings,
                 next_pin,
                 pong,
@@ -245,7 +248,7 @@ fn is_news(report: &Report, last: &Report, elapsed: Duration, is_spent: bool) ->
     };
     elapsed >= REPEAT_INTERVAL
         || lags != lags_before && !is_spent && !is_small
-        || report.settings != last.settings
+        || (&report.settings, &report.refusals) != (&last.settings, &last.refusals)
         || (report.pong, report.links, &report.next_pin) != (last.pong, last.links, &last.next_pin)
         || outline(&report.health) != outline(&last.health)
         || free.abs_diff(free_before) > free_before / 20

@@ -50,6 +50,7 @@ pub(super) struct Managed {
     pub outcome: watch::Sender<Option<Outcome>>,
     /// Whether the core has never been able to say what this site must keep.
     is_in_doubt: AtomicBool,
+    pub refusals: tidemark_system::Mutex<super::refusals::Refusals>,
 }
 
 #[deny(clippy::missing_trait_methods)]

@@ -16,6 +16,7 @@ mod identity;
 mod managed;
 mod mirrors;
 mod old_data;
+mod refusals;
 mod visitor;
 
 pub use certificate::placeholder_certificate;

@@ -55,6 +55,8 @@ pub struct Version {
     pub at_ms: Option<i64>,
     pub principal: Option<String>,
     pub is_rollback: bool,
+    /// Whether it has reached only its first sites.
+    pub is_partial: bool,
 }
 
 /// Documents by their names.

@@ -94,15 +94,23 @@ fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError
     } else if image.routes().len() >= ROUTES_MAX {
         return Err(PolicyViolation(format!("The cluster has {ROUTES_MAX} routes, which is the limit.")));
     } else {
-        return check_part_of_tenant(image, route);
+        return check_part_of_tenant(image, name, route);
     };
     Err(InvalidRequest(refusal))
 }
 
-fn check_part_of_tenant(image: &Image, route: &Route) -> Result<(), ControllerError> {
+fn check_part_of_tenant(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError> {
     let tenant_of =
         |route: &Route| image.tenants().of_user(route.principal.strip_prefix("User:")?).next().map(|own| &own.name);
     let Some(tenant) = tenant_of(route) else { return Ok(()) };
+    let user = route.principal.strip_prefix("User:").unwrap_or_default();
+    let is_foreign = |name: &str| image.tenants().of_user(user).all(|own| *own.name != *name);
+    if let Some(other) = image.tenants().with_prefix_of(name).map(|other| &other.name).filter(|other| is_foreign(other))
+    {
+        return Err(PolicyViolation(format!(
+            "Names that begin with `{other}.` are reserved. Begin the route's with `{tenant}.`."
+        )));
+    }
     let own = image.routes().values().filter(|other| tenant_of(other) == Some(tenant)).count();
     if own < TENANTS_ROUTES_MAX && is_fair(own, 1, ROUTES_MAX - image.routes().len()) {
         return Ok(());

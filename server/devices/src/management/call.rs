@@ -62,7 +62,7 @@ impl Call<'_> {
         let is_own = match (&**method, &**resource) {
             ("POST", "commands") => return self.send_command().await,
             ("GET", "tenants") if tenant.is_empty() => self.registry.tenants().iter().any(|tenant| self.owns(tenant)),
-            ("PUT", "tenants") => self.registry.tenant(tenant).is_some_and(|tenant| self.only_appoints(&tenant)),
+            ("PUT", "tenants") => self.registry.tenant(tenant).is_some_and(|tenant| self.is_self_service(&tenant)),
             ("POST" | "DELETE", "tenants") => false,
             _ => self.registry.tenant(tenant).is_some_and(|tenant| self.owns(&tenant)),
         };

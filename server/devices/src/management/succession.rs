@@ -104,16 +104,22 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Whether the call only appoints or dismisses users of a tenant that the caller administers.
-    pub(super) fn only_appoints(&self, tenant: &Tenant) -> bool {
+    /// Whether the call only appoints or dismisses users of a tenant that the caller administers, or changes its MQTT ACLs.
+    pub(super) fn is_self_service(&self, tenant: &Tenant) -> bool {
         let members = self.devices.cluster.broker.members_of(&tenant.id);
         let mut given =
             self.request.parameters.iter().filter(|one| !["if-match", "content-type"].contains(&&*one.name));
-        let spec = crate::schema::parse(&self.request.body);
+        let without_acls = |mut spec: Value| {
+            spec["ext"]["mqtt-acls"] = Value::Null;
+            spec
+        };
+        let has_form = |spec: &Value| spec.is_object() && (spec["ext"].is_object() || spec["ext"].is_null());
+        let spec = crate::schema::parse(&self.request.body).filter(has_form);
+        let changes_acls = spec.as_ref().is_some_and(|own| own["ext"]["mqtt-acls"].is_array());
         self.owns(tenant)
-            && APPOINTING.iter().any(|name| self.parameter(name).is_some())
+            && (changes_acls || APPOINTING.iter().any(|name| self.parameter(name).is_some()))
             && given.all(|one| APPOINTING.contains(&&*one.name) && members.contains(&one.value))
-            && spec.as_ref() == Some(tenant.spec())
+            && spec.map(without_acls) == Some(without_acls(tenant.spec().clone()))
             && self.parameter("if-match").is_some_and(|version| version.trim_matches('"') == text(&tenant.row["etag"]))
     }
 
@@ -194,7 +200,7 @@ impl Call<'_> {
         let remains = |edge: String| Remains {
             tenant: id.clone(),
             uid: self.etag.clone(),
-            purges: !edge.is_empty() && (purges || is_purging(&edge)),
+            purges: !edge.is_empty() && is_purging(&edge),
             edge,
         };
         let remains = Vec::from_iter(places.map(remains));
@@ -212,9 +218,12 @@ impl Call<'_> {
         if purges {
             // The devices can no longer create their topics again.
             self.purge(&self.holdings(&tenancy, &parts).await?).await?;
-            let of_prefix =
-                Vec::from_iter(remains.iter().filter(|one| one.edge.is_empty()).map(|one| (one.key(), None)));
-            self.registry.update(&mut |_| Ok(of_prefix.clone())).await?;
+            // The edges follow only now, or their mirrors would copy the topics of the commands again.
+            let last = |one: &Remains| match one.edge.is_empty() {
+                true => (one.key(), None),
+                false => Remains { purges: true, ..one.clone() }.row(),
+            };
+            self.registry.update(&mut |_| Ok(remains.iter().map(last).collect())).await?;
         }
         Ok(done(None, None))
     }

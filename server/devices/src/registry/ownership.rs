@@ -59,6 +59,7 @@ impl List {
 }
 
 /// A site at which a deleted tenant may have records.
+#[derive(Clone)]
 pub(crate) struct Remains {
     pub tenant: String,
     pub edge: String,

@@ -93,7 +93,7 @@ impl Parts {
                 local.audit(actor, "MQTT session deleted", name);
                 json!({"client": name, "deleted": count})
             }
-            INHERIT => sites::inherit(broker, body).await?,
+            INHERIT => sites::inherit(broker, body, &topics::deleted(broker).await?).await?,
             SITE => sites::describe_site(broker).await?,
             RETAINED => return sites::retained_page(broker, name, String::from_utf8_lossy(body).into_owned()).await,
             _ => return Err(Reason::Unspecified.because("this release does not know the action")),

@@ -48,6 +48,28 @@ impl Last {
     }
 }
 
+/// Returns the names whose retained messages the newest records have deleted. The table keeps no trace of that.
+pub(super) async fn deleted(broker: &Broker) -> Result<BTreeSet<String>> {
+    let (services, mut names) = (&broker.services, BTreeSet::new());
+    let topics = services
+        .rules()
+        .targets("#")
+        .into_iter()
+        .flat_map(|target| services.topics(&target.topic))
+        .collect::<BTreeMap<_, _>>();
+    let partitions = Vec::from_iter(
+        topics.iter().flat_map(|(topic, view)| (0..view.partitions).map(move |index| (&**topic, index))),
+    );
+    for partition in &partitions {
+        let mut note = |record: &Record| {
+            let message = message::name_of(record).map(|name| message::Message::of_record(name, record).content);
+            names.extend(message.filter(|own| own.retain && own.payload.is_empty()).map(|own| own.name));
+        };
+        read_back(services, *partition, 0, partitions.len(), &mut note).await?;
+    }
+    Ok(names)
+}
+
 pub(super) async fn list(broker: &Broker, actor: &Actor, filter: &str) -> Result<Value> {
     Reason::InvalidFilter.unless(name::is_filter(filter), "the filter is empty or has a misplaced wildcard")?;
     name::check_filter_size(filter)?;

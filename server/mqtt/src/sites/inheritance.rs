@@ -49,14 +49,21 @@ pub(super) async fn hand_over(broker: &Broker, identity: &Identity, edge: &Admin
 }
 
 /// Keeps those messages of a page for which the site has nothing newer.
-pub(crate) async fn inherit(broker: &Broker, page: &Bytes) -> Result<Value> {
+pub(crate) async fn inherit(
+    broker: &Broker,
+    page: &Bytes,
+    deleted: &std::collections::BTreeSet<String>,
+) -> Result<Value> {
     let services = &broker.services;
     Reason::NotAuthorized.unless(services.options.accepts_from_core, "the site accepts no messages from its core")?;
     broker.retained.catch_up().await?;
     let identity = Identity::of_broker(services.clone(), "", Policy::default());
     let mut messages = Vec::from_iter(read_page(page).filter(|message| {
         let name = &message.content.name;
-        name::is_name(name) && !name::is_reserved(name) && identity.rules().target(name).is_ok()
+        !deleted.contains(name)
+            && name::is_name(name)
+            && !name::is_reserved(name)
+            && identity.rules().target(name).is_ok()
     }));
     messages.iter_mut().for_each(|message| message.published_ms = services.cluster.now_ms());
     broker.retained.add_missing(&identity, &messages).await?;

@@ -71,7 +71,18 @@ fn authorize(context: &RequestContext, changes: &Changes) -> Result<(), Resource
         context.manages_user(&image, user) || (context.is_own_user(&image, user) && !deletes)
     };
     if !changes.is_empty() && changes.iter().all(is_own) {
-        return Ok(());
+        // The role belongs to the name, so the next user with that name would have it.
+        let deleted = changes.values().flatten().filter(|change| change.credential.is_none());
+        let Some((user, tenant)) =
+            deleted.filter_map(|one| Some((&one.user, image.tenants().administered_by(&one.user).next()?))).next()
+        else {
+            return Ok(());
+        };
+        let why = format!(
+            "{user} is an administrator. Run `tidemark tenant set {} --remove-administrator {user}` first.",
+            tenant.name
+        );
+        return context.authorize_cluster(Operation::Alter).map_err(|_| ResourceError::new(PolicyViolation, why));
     }
     context.authorize_cluster(Operation::Alter).map_err(|_| context.foreign_user(&image))
 }

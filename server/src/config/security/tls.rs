@@ -77,14 +77,13 @@ pub(super) fn context(
     let cipher_suites = cipher_suites(scope, &versions)?;
     let revocations =
         (client_auth != ClientAuth::None).then(|| revocations(scope).or_else(|| revocations(trusted))).flatten();
-    Ok(Arc::new(TlsContext::load(TlsSettings {
-        keystore,
-        truststore,
-        revocations,
-        client_auth,
-        versions,
-        cipher_suites,
-    })?))
+    let settings = TlsSettings { keystore, truststore, revocations, client_auth, versions, cipher_suites };
+    // A port that asks for no certificate needs the truststore only to find the end of its own CA, so it starts without.
+    let optional =
+        (client_auth == ClientAuth::None && has_truststore(scope)).then(|| self::truststore(scope).ok()).flatten();
+    let with_issuers =
+        optional.and_then(|store| TlsContext::load(TlsSettings { truststore: Some(store), ..settings.clone() }).ok());
+    Ok(Arc::new(with_issuers.map_or_else(|| TlsContext::load(settings), Ok)?))
 }
 
 fn client_auth(scope: &Scope<'_>) -> Result<ClientAuth, ConfigError> {

@@ -160,7 +160,7 @@ pub(super) const LINK: &[BrokerSetting] = &[
     setting("tidemark.join.certificate", String, None,
         "The file in which an edge keeps the key and the certificate that its core issues. It is the default of \
          `ssl.keystore.location`.")
-        .flag("--join-certificate").added_later(),
+        .flag("--join-certificate FILE").added_later(),
     super::setting::for_topics("tidemark.link.mirror").added_later(),
     setting("tidemark.link.budget.daily.bytes", Long, Some("-1"),
         "The bytes that an edge's link may carry in a day of UTC, after which only topics with high priority travel. \
