@@ -289,7 +289,7 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
     for (wrong, words) in
         [(r##""Raw/# sensors", "# -""##, "messages are refused"), (r#""Raw/# sensors""#, "match no rule")]
     {
-        apply(&core, &rules(wrong), "--yes --first a --watch 1m --no-wait").success();
+        apply(&core, &(rules(wrong) + "topics.other = {}"), "--yes --first a --watch 1m --no-wait").success();
         until(words, || {
             Connect::default()
                 .try_to(a.port("mqtt"))
@@ -298,7 +298,7 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
             cli(&core, "edge status a").out.contains(words)
         });
         apply(&core, &(rules(wrong) + "topics.unrelated = {}"), "--yes")
-            .fails_with("still has the change that is held at a");
+            .fails_with("still has a part of the change that is held at a");
     }
     client(&b).publish("raw/1", "kept");
     await_values(&b, "sensors", "kept");

@@ -93,6 +93,9 @@ fn users_acls_and_bridges_come_from_a_document_that_shows_no_secret() {
     shown += &(cli(&core, "consume __tidemark_edges").success() + &cli(&edge, "consume __tidemark_link").success());
     assert!(!(shown + &core.printed() + &edge.printed()).contains(SECRET));
 
+    std::fs::write(home.path().join("typo"), "a-password-with-a-typo").unwrap();
+    apply(&core, &document.replacen("/secret", "/typo", 1), "--yes").success();
+    assert_eq!(oven.end(), Some(0x87));
     cli(&core, "edge settings delete bakeries --yes").success();
     assert_eq!(
         ["user", "acl", "mqtt bridge"].map(|kind| cli(&edge, &format!("{kind} list --json")).success()),

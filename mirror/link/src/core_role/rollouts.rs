@@ -66,24 +66,28 @@ impl Rollout {
     }
 }
 
-/// Whether a plan keeps all that a waiting change has changed, so that it corrects nothing.
-fn repeats_change(SettingsPlan { before, after, .. }: &SettingsPlan) -> bool {
+/// Returns for each part of a waiting change whether a plan keeps it.
+fn kept_parts(SettingsPlan { before, after, .. }: &SettingsPlan) -> Vec<bool> {
     let [old, held, new] =
         [&before.previous, &before.current, &after.current].map(|one| one.clone().unwrap_or_default());
-    let mut changed = old
+    let changed = old
         .settings
         .keys()
         .chain(held.settings.keys())
         .filter(|item| old.settings.get(*item) != held.settings.get(*item));
-    new.select == held.select && changed.all(|item| new.settings.get(item) == held.settings.get(item))
+    let of_select = (old.select != held.select).then_some(new.select == held.select);
+    changed.map(|item| new.settings.get(item) == held.settings.get(item)).chain(of_select).collect()
 }
 
-/// Refuses an edit that would take a held change to all sites on the way.
+/// Refuses an edit that would take a part of a held change to all sites on the way. Nobody knows which part does the harm.
 pub(super) fn check_release(rows: &Rows, name: &str, plan: &SettingsPlan) -> Result<()> {
     match Rollout::of(rows, name, &plan.before).and_then(|own| own.harm) {
-        Some((site, problem)) if plan.after.first_sites.is_none() && repeats_change(plan) => Err(refused(format!(
-            "the file still has the change that is held at {site} ({problem}); correct that too, or add --all to give it to all sites"
-        ))),
+        Some((site, problem)) if plan.after.first_sites.is_none() && kept_parts(plan).contains(&true) => {
+            Err(refused(format!(
+                "the file still has a part of the change that is held at {site} ({problem}); try a correction with --first, or add --all \
+             to give it to all sites"
+            )))
+        }
         _ => Ok(()),
     }
 }
@@ -121,7 +125,7 @@ impl Core {
             rollout.lingering.extend(current.difference(&known).cloned());
             rollout.known.insert(site.clone(), known);
         }
-        rollout.harm = harm.filter(|(site, _)| repeats_change(plan) && rollout.known.contains_key(site));
+        rollout.harm = harm.filter(|(site, _)| !kept_parts(plan).contains(&false) && rollout.known.contains_key(site));
         rollout
     }
 

@@ -125,7 +125,7 @@ impl QueueWorker {
             return Ok(known);
         }
         let (_reader, (members, followed)) =
-            (is_selective.then(|| services.own_reader(&outlet)).transpose()?, watch::channel(vec![member]));
+            (is_selective.then(|| services.own_reader(outlet)).transpose()?, watch::channel(vec![member]));
         let unwanted = if is_selective { Ending::Returned } else { Ending::Skipped };
         let receivers =
             Receivers { cluster: services.cluster.clone(), group: key.0.clone(), filter: filter.clone(), unwanted };

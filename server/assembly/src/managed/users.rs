@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use tidemark_client::{
+    Admin,
     admin::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType},
+    error::Subject,
     wire::scram::{Credential, ITERATIONS, Mechanism},
 };
+use tidemark_messages::access::{AlterAccessRequest, LOG_OUT};
+use tidemark_server::metadata::Format;
 
 use super::applier::Round;
 use crate::failure::Failure;
@@ -112,6 +116,12 @@ impl Round<'_> {
                 self.begin_change(item, "changed the password").await?;
                 admin.set_salted_password(name, mechanism, (salt.clone(), *ITERATIONS.start()), salted).await?;
             }
+        }
+        // Otherwise the devices would stay connected, and a wrong password would pass a rollout.
+        if !is_in_place && current != [None; 2] && image.allows(Format::Ownership, 0) {
+            let request = AlterAccessRequest { action: LOG_OUT, name: name.to_owned(), ..Default::default() };
+            let response = admin.send_to_controller(&request).await?;
+            Admin::check(Subject::Cluster, response.error_code, response.error_message)?;
         }
         Ok(is_in_place)
     }

@@ -66,6 +66,25 @@ impl Registry {
         }
     }
 
+    /// A mirror reports that a site's topics are gone, and does not know that an operator has chosen that.
+    async fn acknowledge_purge(&self, site: &str, topics: &[String]) -> Result {
+        let (admin, prefix) = (self.cluster.client.admin(), format!("{site}."));
+        let is_purged = |word: &str| topics.iter().any(|topic| topic == word.strip_prefix(&prefix).unwrap_or(word));
+        // A site below level 2 has no list of losses.
+        let mut losses = admin.list_losses().await.unwrap_or_default();
+        losses.retain(|loss| {
+            let mut words = loss.message.split([' ', ',', ':', ';']);
+            !loss.is_acknowledged
+                && [site, ""].contains(&&*loss.site)
+                && loss.id != "break/cluster"
+                && words.any(is_purged)
+        });
+        if !losses.is_empty() {
+            admin.acknowledge_losses(&losses).await?;
+        }
+        Ok(())
+    }
+
     /// Removes the copies that an edge has sent before it purged a tenant, and then forgets that tenant.
     pub(super) async fn finish_purges(&self, topics: &TopicTemplate) -> Result {
         let broker = &self.cluster.broker;
@@ -83,10 +102,12 @@ impl Registry {
                 if table.rows().get(&format!("{PURGED}{tenant}/{edge}")).is_none_or(|done| done != uid.as_bytes()) {
                     continue;
                 }
-                for name in topics.of_deleted(tenant).topics_at_site() {
+                let names = topics.of_deleted(tenant).topics_at_site();
+                for name in &names {
                     self.purge_topic(&format!("{edge}.{name}")).await?;
                     self.purge_topic(&format!("{DOWN_PREFIX}{edge}.{name}")).await?;
                 }
+                self.acknowledge_purge(edge, &names).await?;
                 tracing::info!(tenant, edge, "the edge has removed the records of the deleted tenant");
             }
             let (key, row) = remains.row();
@@ -105,9 +126,11 @@ impl Registry {
             if is_done || self.tenant(&tenant).is_some() || crate::names::check_tenant_id(&tenant).is_err() {
                 continue;
             }
-            for name in topics.of_deleted(&tenant).topics_at_site() {
-                self.purge_topic(&name).await?;
+            let names = topics.of_deleted(&tenant).topics_at_site();
+            for name in &names {
+                self.purge_topic(name).await?;
             }
+            self.acknowledge_purge("", &names).await?;
             tracing::warn!(tenant, "the core has purged the tenant, so its topics were deleted here");
             self.update(&mut |_| Ok(vec![(key.clone(), Some(uid.clone().into()))])).await?;
         }

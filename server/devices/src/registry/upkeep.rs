@@ -33,11 +33,13 @@ const ROWS_MAX: usize = 200;
 /// The row in which an edge keeps the secret that opens the core's sealed keys.
 const CORE_SECRET: &str = "k/core";
 
+/// When a copy was last found to be current, the id of its topic, and the quotas of each of its tenants.
+type Checked = (Instant, Uuid, Vec<[Option<f64>; 2]>);
+
 /// The part of the registry that one edge gets.
 struct EdgeCopy {
     table: CompactedTable,
-    /// When it was last found to be current, the id of its topic, and the quotas of each of its tenants.
-    compared: Option<(Instant, Uuid, Vec<[Option<f64>; 2]>)>,
+    compared: Option<Checked>,
 }
 
 impl Registry {
