@@ -58,13 +58,14 @@ fn a_preview_is_called_dry_run_and_yes_carries_out_a_plan() {
 
 #[test]
 fn every_client_command_finds_its_cluster_in_the_same_way() {
-    const LOCAL: [&str; 20] = [
+    const LOCAL: [&str; 21] = [
         "server",
         "health",
         "completion",
         "cert node",
         "cert client",
         "cert renew",
+        "cert rotate",
         "cert describe",
         "backup clean",
         "backup list",
