@@ -86,8 +86,10 @@ walk(async (visit) => {
   await go('#/devices/hidden');
   await isRefused();
   assert.equal(own.cli('consume open'), '{"t":7}\n');
+  // The administrator of a tenant sees the tenant's users and their ACLs.
   await follow('Users and ACLs');
-  await isRefused();
+  await row('reader SCRAM-SHA-256');
+  await hidesTheRest();
 
   const settings = fs.readFileSync(process.env.TIDEMARK_CLIENT_CONFIG, 'utf8');
   const ofReader = `${process.env.SCRATCH}/reader.properties`;
