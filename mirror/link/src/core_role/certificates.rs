@@ -36,7 +36,7 @@ struct Authority {
     sealed: String,
 }
 
-pub(super) fn hosts_of(rows: &Rows, edge: &str) -> Vec<String> {
+fn hosts_of(rows: &Rows, edge: &str) -> Vec<String> {
     rows::get(rows, &format!("{HOSTS}{edge}")).unwrap_or_default()
 }
 

@@ -1,7 +1,7 @@
 //! Lets a change spread once its first sites work with it, and holds it at the first harm.
 //!
-//! Harm is any problem, and any kind of refusal, that a first site did not have before. The core does not know the kinds of problems, so it compares
-//! their texts without the figures.
+//! Harm is any problem, and any kind of refusal, that a first site did not have before. The core does not know the kinds of
+//! problems, so it compares their texts without the figures.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

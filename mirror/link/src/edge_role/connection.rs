@@ -71,16 +71,17 @@ impl Edge {
         }
     }
 
-    async fn serve_streams(&self, mux: &Mux) -> Result<()> {
+    async fn serve_streams(self: &Arc<Self>, mux: &Mux) -> Result<()> {
         loop {
-            let (mut wire, site, mux) = (mux.accept().await?, self.site.clone(), mux.clone());
-            let is_managed = self.managed.outcome.borrow().is_some() || self.applier().is_some();
+            let (mut wire, edge, mux) = (mux.accept().await?, self.clone(), mux.clone());
             self.site.spawn(async move {
-                let request = read_request(&mut wire).await;
+                let (request, site) = (read_request(&mut wire).await, &edge.site);
                 let is_packed = request.as_ref().is_ok_and(Request::is_packed);
                 let outcome = match request {
                     Ok(Request::Service(request)) => site.open_exposed(request).await,
-                    Ok(Request::Log(_, lines)) if is_managed => Ok(Opened::with(encode(&SiteLog::of(&site, lines)))),
+                    Ok(Request::Log(_, lines)) if edge.applier().is_some() => {
+                        Ok(Opened::with(encode(&SiteLog::of(site, lines))))
+                    }
                     Ok(Request::Log(..)) => Err(refused("the site shows its log only if it runs with --managed")),
                     Ok(_) => Err(refused("the core must not send this request")),
                     Err(error) => Err(error),
