@@ -34,6 +34,9 @@ const CLOSED_AT_ONCE: usize = 128;
 const RESPONSE_WAIT: Duration = Duration::from_secs(3);
 /// How long its response holds.
 const RESPONSE_LASTS: Duration = Duration::from_millis(20);
+/// A will can wait for more than ten syncs while its partition makes room on a full disk. It therefore goes ahead of the log
+/// if its session took this long to store, although the disk does not count as bad yet.
+const SLOW_SAVE: Duration = Duration::from_millis(200);
 /// How long a retained message waits for an earlier will.
 const WILL_WAIT: Duration = Duration::from_secs(10);
 
@@ -86,7 +89,8 @@ impl Broker {
     }
 
     /// Publishes and removes the will, with the permissions that its client has now. Only a temporary failure is an error.
-    pub async fn publish_will(&self, claim: &mut Claim, session: &mut Session) -> Result {
+    /// On a single broker, it goes ahead of the log if the caller has found that the disk `is_slow`.
+    pub async fn publish_will(&self, claim: &mut Claim, session: &mut Session, is_slow: bool) -> Result {
         let (Some(will), (principal, client_id)) = (session.will.take(), claim.names()) else { return Ok(()) };
         let mut identity = Identity::new(
             self.services.clone(),
@@ -98,7 +102,7 @@ impl Broker {
         let fenced = claim.fenced_writes().filter(|_| will.message.content.retain);
         let (publisher, mut content) = (self.publisher(&identity), will.message.content);
         let published = async {
-            if publisher.live.is_some_and(|live| content.qos == 0 || live.is_hindered()) {
+            if publisher.live.is_some_and(|live| content.qos == 0 || is_slow || live.is_hindered()) {
                 let Some(unsuited) = publisher.send_ahead(content, true).await? else {
                     self.settle_live().await;
                     return Ok(());
@@ -125,9 +129,10 @@ impl Broker {
         let now_ms = self.services.cluster.now_ms();
         session.lifetime.closed_ms.get_or_insert(now_ms);
         if session.will.is_some() && session.lifetime.due_ms(now_ms) <= now_ms {
+            let began = Instant::now();
             // This fails if the client is on another broker by now, and that broker has dealt with the will.
             claim.save(&session).await?;
-            self.publish_will(&mut claim, &mut session).await?;
+            self.publish_will(&mut claim, &mut session, began.elapsed() > SLOW_SAVE).await?;
         }
         if !session.lifetime.has_expired(now_ms) {
             return claim.release(Some(&session)).await;

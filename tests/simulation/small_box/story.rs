@@ -26,6 +26,8 @@ enum Fault {
     /// Another program takes every free byte, and all that the broker frees.
     Full,
     Slow,
+    /// Syncs are just too quick for the disk to count as bad.
+    Sluggish,
     Stalled,
     PowerCut,
 }
@@ -45,7 +47,7 @@ pub fn run(seed: u64, prints: bool) -> bool {
     story.begin();
     let faults = [Fault::Filming, Fault::Full, Fault::Full, Fault::Slow, Fault::Stalled, Fault::PowerCut];
     let chosen = [(); FAULTS].map(|()| one_of(&story.world.random, &faults));
-    for fault in [Fault::Filming].into_iter().chain(chosen) {
+    for fault in [Fault::Filming, Fault::Sluggish].into_iter().chain(chosen) {
         tracing::info!(?fault, "FAULT: it begins");
         story.endure(fault);
         tracing::info!(?fault, "FAULT: it has ended");
@@ -140,8 +142,14 @@ impl Story {
                 self.world.host(BROKER).disk.limit_size(DISK_BYTES);
             }
             Fault::Slow => {
-                self.slow_down(self.world.random.between(300, 2000));
-                self.await_acknowledgements(4, 3 * LASTS_MS);
+                let sync_ms = self.world.random.between(300, 2000);
+                self.slow_down(sync_ms);
+                // Making room takes dozens of syncs, and pictures are refused meanwhile.
+                self.await_acknowledgements(4, 3 * LASTS_MS + 50 * sync_ms);
+            }
+            Fault::Sluggish => {
+                self.slow_down(self.world.random.between(800, 950));
+                self.world.pass(LASTS_MS);
             }
             Fault::Stalled => {
                 self.slow_down(LASTS_MS);

@@ -65,7 +65,7 @@ impl<'a> Connection<'a> {
         let mut earlier = stored.unwrap_or_default();
         let continues = !connect.clean_start && !earlier.lifetime.has_expired(now_ms);
         if !continues || earlier.lifetime.due_ms(now_ms) <= now_ms {
-            broker.publish_will(&mut claim, &mut earlier).await?;
+            broker.publish_will(&mut claim, &mut earlier, false).await?;
         }
         let (mut session, ended) = match continues {
             true => (earlier, Vec::new()),
