@@ -29,6 +29,11 @@ pub trait TopicRule: Debug + Send + Sync {
     fn is_withheld(&self, _topic: &str) -> bool {
         false
     }
+    /// Returns whether an operator has given up the records of a missing topic, so that those which were not copied are no loss.
+    #[doc(hidden)]
+    fn is_discarded(&self, _topic: &str) -> bool {
+        false
+    }
     /// Returns the bytes that a budget has left for the users' topics without high priority. Only exact mode asks.
     fn bytes_left(&self) -> Option<u64> {
         None
@@ -56,6 +61,10 @@ impl TopicRule for PrefixRule {
     }
 
     fn has_priority(&self, _topic: &str) -> bool {
+        false
+    }
+
+    fn is_discarded(&self, _topic: &str) -> bool {
         false
     }
 
@@ -120,6 +129,10 @@ impl Selection {
 
     pub(crate) fn is_withheld(&self, topic: &str) -> bool {
         self.0.is_withheld(topic)
+    }
+
+    pub(crate) fn is_discarded(&self, topic: &str) -> bool {
+        self.0.is_discarded(topic)
     }
 
     pub(crate) fn bytes_left(&self) -> Option<u64> {

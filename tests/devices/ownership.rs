@@ -174,6 +174,25 @@ fn an_offline_site_gives_nothing_of_a_former_tenant_to_the_next() {
 }
 
 #[test]
+fn a_purge_at_an_offline_site_is_no_loss() {
+    let core = core("").start();
+    let mut edge = with_ports(site(&format!("--join {}", invite(&core, "plant")))).start();
+    cli(&core, "tenant create farm --edge plant").success();
+    let pump = Device::add(&core, "farm pump");
+    until("the device is at the edge", || pump.post(&edge) == 202);
+    cli(&core, "device command farm pump delivered --ttl 1h").success();
+    assert_eq!(pump.next_command(&edge, 30).unwrap(), "delivered");
+    await_output(&edge, "consume __mirror_state", "to.plant.hono.remote_command.farm");
+    edge.terminate();
+    cli(&core, "device command farm pump queued --ttl 1h").success();
+    cli(&core, "tenant delete farm --purge --yes").success();
+
+    let edge = edge.restart();
+    until("the site has purged", || cli(&core, "tenant describe farm").code == Some(1));
+    assert_eq!([&core, &edge].map(|broker| cli(broker, "cluster losses --json").success()), ["", ""]);
+}
+
+#[test]
 fn a_tenant_has_several_sites_at_which_its_quota_holds() {
     let core = core("").start();
     let [a, b] = ["a", "b"].map(|name| with_ports(site(&format!("--join {}", invite(&core, name)))).start());

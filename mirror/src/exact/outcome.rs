@@ -163,7 +163,8 @@ impl Mirror {
         }
         tracing::warn!(topic = name, "the topic is gone from the source; its copy is kept");
         let last = self.report_of(name, self.clusters.environment().now_ms());
-        if last.lag_records > 0 || self.partitions_of(name).any(|(_, one)| one.has_had_outage) {
+        let may_lack_records = last.lag_records > 0 || self.partitions_of(name).any(|(_, one)| one.has_had_outage);
+        if may_lack_records && !self.config.selection.is_discarded(name) {
             let (copy, records) = (&topic.copy, last.lag_records);
             let message = match records {
                 0 => format!(

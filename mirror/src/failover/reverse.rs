@@ -60,6 +60,10 @@ impl TopicRule for Reversal {
         false
     }
 
+    fn is_discarded(&self, _topic: &str) -> bool {
+        false
+    }
+
     fn is_withheld(&self, _topic: &str) -> bool {
         false
     }

@@ -60,6 +60,10 @@ impl TopicRule for Share {
         self.selection.has_priority(topic)
     }
 
+    fn is_discarded(&self, topic: &str) -> bool {
+        self.selection.is_discarded(topic)
+    }
+
     fn is_withheld(&self, topic: &str) -> bool {
         self.selection.is_withheld(topic)
     }

@@ -77,6 +77,10 @@ impl TopicRule for Policy {
         false
     }
 
+    fn is_discarded(&self, _topic: &str) -> bool {
+        false
+    }
+
     fn is_withheld(&self, _topic: &str) -> bool {
         false
     }

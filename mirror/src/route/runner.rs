@@ -74,6 +74,10 @@ impl TopicRule for Topics {
         false
     }
 
+    fn is_discarded(&self, _topic: &str) -> bool {
+        false
+    }
+
     fn is_withheld(&self, _topic: &str) -> bool {
         false
     }

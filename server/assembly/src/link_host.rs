@@ -106,6 +106,7 @@ impl LinkHost {
 
 struct Commands(Arc<DeviceService>);
 
+#[deny(clippy::missing_trait_methods)]
 impl CommandLedger for Commands {
     fn has_commands(&self, topic: &str) -> bool {
         self.0.has_core_commands(topic)
@@ -113,6 +114,10 @@ impl CommandLedger for Commands {
 
     fn has_responses(&self, topic: &str) -> bool {
         self.0.has_responses_for_core(topic)
+    }
+
+    fn is_purged(&self, topic: &str) -> bool {
+        self.0.is_purged(topic)
     }
 
     fn finished(&self, topic_id: Uuid, partition: i32) -> BoxFuture<'_, Result<StoredQueue, String>> {

@@ -131,6 +131,12 @@ impl DeviceService {
         })
     }
 
+    /// Whether a topic of an edge has belonged to a tenant that its core has purged.
+    #[doc(hidden)]
+    pub fn is_purged(&self, topic: &str) -> bool {
+        self.tables.get().is_some_and(|(registry, _)| registry.is_purged(topic, &self.config.topics))
+    }
+
     /// Returns the finished commands of a partition. `written_ms` is the timestamp of the newest command.
     ///
     /// # Errors

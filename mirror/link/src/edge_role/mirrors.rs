@@ -88,6 +88,14 @@ impl TopicRule for Direction {
         !self.is_down && self.edge.withholds(topic)
     }
 
+    /// The core deletes a tenant's commands before the edge hears of the purge. If a restore removes them, the core reports that.
+    fn is_discarded(&self, topic: &str) -> bool {
+        self.edge.site.host.commands().is_some_and(|ledger| match self.is_down {
+            true => ledger.has_commands(&self.copy_of(topic)),
+            false => ledger.is_purged(topic),
+        })
+    }
+
     /// A topic that comes down also has the priority that its copy was given.
     fn has_priority(&self, topic: &str) -> bool {
         self.is_down

@@ -141,7 +141,8 @@ pub(in crate::exact) async fn adopt_orphans(
     let (admin, mut reports) = (clusters.target.admin(), Values::new());
     for copy in exact_copies(&admin, &[]).await?.unwrap_or_default() {
         let (name, key) = (&copy.source.topic, clusters.store.keys(copy.topic_id).report());
-        let is_due = copy.source.cluster_id != clusters.source_id || vanished.contains_key(&key);
+        let is_lost = vanished.contains_key(&key) && !selection.is_discarded(name);
+        let is_due = copy.source.cluster_id != clusters.source_id || is_lost;
         if !is_due || !listing.lacks(name) || selection.copy_of(name) != copy.topic {
             continue;
         }

@@ -34,6 +34,12 @@ pub trait CommandLedger: Send + Sync {
     /// Whether a topic has the responses to such commands.
     fn has_responses(&self, topic: &str) -> bool;
 
+    /// Whether a topic has belonged to a tenant that the core has purged.
+    #[doc(hidden)]
+    fn is_purged(&self, _topic: &str) -> bool {
+        false
+    }
+
     /// Returns the finished commands of a partition.
     fn finished(&self, topic_id: Uuid, partition: i32) -> BoxFuture<'_, Result<StoredQueue, String>>;
 

@@ -13,7 +13,7 @@ use tidemark_server_gateway::rows_under;
 
 use super::{
     Registry, Remains, Tenant, View,
-    ownership::{PURGED, QUOTA},
+    ownership::{PURGED, QUOTA, REMAINS},
 };
 use crate::{config::TopicTemplate, error::Result, schema::parse};
 
@@ -66,23 +66,14 @@ impl Registry {
         }
     }
 
-    /// A mirror reports that a site's topics are gone, and does not know that an operator has chosen that.
-    async fn acknowledge_purge(&self, site: &str, topics: &[String]) -> Result {
-        let (admin, prefix) = (self.cluster.client.admin(), format!("{site}."));
-        let is_purged = |word: &str| topics.iter().any(|topic| topic == word.strip_prefix(&prefix).unwrap_or(word));
-        // A site below level 2 has no list of losses.
-        let mut losses = admin.list_losses().await.unwrap_or_default();
-        losses.retain(|loss| {
-            let mut words = loss.message.split([' ', ',', ':', ';']);
-            !loss.is_acknowledged
-                && [site, ""].contains(&&*loss.site)
-                && loss.id != "break/cluster"
-                && words.any(is_purged)
-        });
-        if !losses.is_empty() {
-            admin.acknowledge_losses(&losses).await?;
-        }
-        Ok(())
+    /// At an edge, whether a topic has belonged to a tenant that the core has purged, and that has no successor.
+    pub fn is_purged(&self, topic: &str, topics: &TopicTemplate) -> bool {
+        self.read(|view| {
+            let paths = rows_under(view.of_core, REMAINS).chain(rows_under(view.own, PURGED));
+            let mut tenants = paths.filter_map(|(path, _)| Some(path.split_once('/')?.0));
+            let had_topic = |id: &str| topics.of_deleted(id).topics_at_site().iter().any(|name| name == topic);
+            tenants.any(|id| topic.contains(id) && had_topic(id) && view.tenant(id).is_none())
+        })
     }
 
     /// Removes the copies that an edge has sent before it purged a tenant, and then forgets that tenant.
@@ -102,12 +93,10 @@ impl Registry {
                 if table.rows().get(&format!("{PURGED}{tenant}/{edge}")).is_none_or(|done| done != uid.as_bytes()) {
                     continue;
                 }
-                let names = topics.of_deleted(tenant).topics_at_site();
-                for name in &names {
+                for name in topics.of_deleted(tenant).topics_at_site() {
                     self.purge_topic(&format!("{edge}.{name}")).await?;
                     self.purge_topic(&format!("{DOWN_PREFIX}{edge}.{name}")).await?;
                 }
-                self.acknowledge_purge(edge, &names).await?;
                 tracing::info!(tenant, edge, "the edge has removed the records of the deleted tenant");
             }
             let (key, row) = remains.row();
@@ -126,11 +115,9 @@ impl Registry {
             if is_done || self.tenant(&tenant).is_some() || crate::names::check_tenant_id(&tenant).is_err() {
                 continue;
             }
-            let names = topics.of_deleted(&tenant).topics_at_site();
-            for name in &names {
-                self.purge_topic(name).await?;
+            for name in topics.of_deleted(&tenant).topics_at_site() {
+                self.purge_topic(&name).await?;
             }
-            self.acknowledge_purge("", &names).await?;
             tracing::warn!(tenant, "the core has purged the tenant, so its topics were deleted here");
             self.update(&mut |_| Ok(vec![(key.clone(), Some(uid.clone().into()))])).await?;
         }
