@@ -144,6 +144,10 @@ fn devices_trust_each_machine_of_a_site_for_the_names_that_it_was_granted() {
     std::fs::write(home.path().join("own.pem"), "a key").unwrap();
     let refused = site(&format!("--join-certificate {}/own.pem", home.path().display())).try_start().err().unwrap();
     assert!(refused.contains("would be overwritten"), "{refused}");
+    let file = home.path().join("first.pem");
+    let check = ["server", "--check", "--mqtt", "mqtts://127.0.0.1:0", "--join-certificate", file.to_str().unwrap()];
+    crate::program::without_broker(&check).success();
+    assert!(!file.exists());
     let first = start("a", "first.pem");
     await_output(&core, "edge status a", "edge set a --host HOST");
     cli(&core, "edge set a --host plant.example:8883").fails_with("leave out any port");

@@ -185,6 +185,7 @@ fn complete(settings: &mut Settings) -> Result<MosquittoConfig, Failure> {
 /// result for each line of a `mosquitto.conf`.
 #[doc(hidden)]
 pub fn check(settings: &mut Settings, findings: &mut Vec<Finding>) -> Result<(), Failure> {
+    let _certificate = crate::site_certificate::divert(settings)?;
     let file = complete(settings)?;
     findings.clone_from(&file.findings);
     let mut config = Config::resolve(&settings.values).map_err(|error| settings.refused(error.key(), &error))?;

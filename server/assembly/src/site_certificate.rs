@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tempfile::TempDir;
+
 use crate::{Settings, failure::Failure};
 
 pub(crate) const KEY: &str = "tidemark.join.certificate";
@@ -23,6 +25,21 @@ pub(crate) fn prepare(settings: &mut Settings) -> Result<(), Failure> {
         Some(_) => Ok(()),
         None => install(&path, &tidemark_link::placeholder_certificate()?),
     }
+}
+
+/// Points the settings to a temporary directory if the file does not exist yet. A check that created the file would leave
+/// one that only its own user can read.
+pub(crate) fn divert(settings: &mut Settings) -> Result<Option<TempDir>, Failure> {
+    let Some(path) = path(settings) else { return Ok(None) };
+    if own_content(&path)?.is_some() {
+        return Ok(None);
+    }
+    let directory =
+        TempDir::new().map_err(|cause| Failure::new(format!("cannot create a temporary directory: {cause}")))?;
+    for value in settings.values.values_mut().filter(|value| Path::new(value.trim()) == path) {
+        *value = directory.path().join("site.pem").display().to_string();
+    }
+    Ok(Some(directory))
 }
 
 /// Returns `None` if the file is missing or empty.
