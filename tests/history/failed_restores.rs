@@ -6,15 +6,19 @@ use harness::{
     now_ms,
     requests::produce,
     topics::batch,
+    wait::TIMEOUT,
 };
 use tidemark_client::wire::backup::RestoreAppendRequest;
 use tidemark_operations::backup::one_topic::Inventory;
 use tidemark_record::{BatchBuilder, BatchHeader, Compression};
 
 use super::setup::*;
-use crate::buckets::{
-    mock_bucket::MockBucket,
-    tiering::setup::{tiered, write_cold},
+use crate::{
+    buckets::{
+        mock_bucket::MockBucket,
+        tiering::setup::{tiered, write_cold},
+    },
+    program,
 };
 
 #[test]
@@ -52,10 +56,13 @@ fn the_present_topic_stays_open_while_the_store_is_away() {
     write(&broker, "cold", 100..110);
     let broker = broker.restart();
     cloud.refuse("GET", "", "503 SlowDown");
-    cli(&broker, "topic restore cold --replace --yes --store-wait 1s").fails_with("waits for the broker's store");
+    cli(&broker, "topic restore cold --replace --yes --store-wait 1s").fails_with("cannot serve the request now");
+    assert_has(&broker, "cold", 100..110);
+    let mut waiting = program::start(&format!("topic restore cold --replace --yes --bootstrap {}", broker.kafka()));
+    waiting.await_text("waits for the broker's store");
     assert_has(&broker, "cold", 100..110);
     cloud.heal();
-    cli(&broker, "topic restore cold --replace --yes").success();
+    assert!(waiting.wait(TIMEOUT).success());
     assert_has(&broker, "cold", 0..110);
 }
 

@@ -80,17 +80,21 @@ fn partition_elect_returns_idle_partitions_to_a_restarted_broker() {
     request.topics[0].assignments = (0..110).map(assignment).collect();
     assert_eq!(three.broker(1).connect().ask(&request, 5).topics[0].error_code, 0);
     let all = |three: &ThreeBrokers| partitions(three.broker(1), &harness::requests::name("t"));
-    three.stop(3);
     let has_moved = |one: &MetadataResponsePartition| [1, 2].contains(&one.leader_id.0);
-    eventually("the others lead", TIMEOUT, || all(&three).iter().all(has_moved).then_some(()));
-    three.start_again(&[3]);
-    let misplaced = || all(&three).iter().filter(|partition| partition.leader_id != 3).count();
-    eventually("broker 3 is in sync", TIMEOUT, || all(&three).iter().all(|one| one.isr_nodes.len() == 3).then_some(()));
-    let before = misplaced();
-    assert!(before > 100, "{before}");
+    let misplaced = |three: &ThreeBrokers| all(three).iter().filter(|partition| partition.leader_id != 3).count();
+    let is_in_sync = |one: &MetadataResponsePartition| one.isr_nodes.len() == 3;
+    let restart = || {
+        three.stop(3);
+        eventually("the others lead", TIMEOUT, || all(&three).iter().all(has_moved).then_some(()));
+        three.start_again(&[3]);
+        eventually("broker 3 is in sync", TIMEOUT, || all(&three).iter().all(is_in_sync).then_some(()));
+        misplaced(&three)
+    };
+    // On a busy machine, the restarted broker can miss the heartbeats of some leaders and win their partitions.
+    let before = std::iter::repeat_with(restart).take(4).find(|count| *count > 100).expect("the others keep the lead");
     let printed = three.run(&["partition", "elect"]).success();
     assert!(printed.matches("the preferred replica leads").count() >= before, "{printed}");
-    eventually("the preferred replicas lead", TIMEOUT, || (misplaced() == 0).then_some(()));
+    eventually("the preferred replicas lead", TIMEOUT, || (misplaced(&three) == 0).then_some(()));
 }
 
 /// Java clients ignore a partition's metadata while its epoch is below one that they have seen.
