@@ -285,8 +285,8 @@ fn conclude(name: &str, SettingsPlan { after, sites, .. }: &SettingsPlan) -> Res
     }
     if sites.values().flat_map(|own| &own.failures).any(|failure| failure.contains(HELD)) {
         return Err(Failure::new(format!("the change is held at {failed}")).next(format!(
-            "apply a corrected file, or run `tidemark edge settings rollback {name} --yes`; if the problem has another cause, \
-             repeat the command with --all in the place of --first"
+            "apply a corrected file with --first, or run `tidemark edge settings rollback {name} --yes`; if the problem has another \
+             cause, repeat the command with --all in the place of --first"
         )));
     }
     Err(Failure::new(format!("the change has failed at {failed}{spread}"))

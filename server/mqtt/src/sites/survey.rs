@@ -1,7 +1,8 @@
 //! Finds the copies that have MQTT messages, and fetches the retained messages that are no longer in them.
 //!
 //! Each edge has a row with `topics`, the copies that the relay reads, and `starts`, where its copies ended when the setting
-//! was first turned on. `replaced` names the last new machine that has got the retained messages. The row without a name says that those ends are stored.
+//! was first turned on. The row without a name says that those ends are stored. An edge's `replaced` names its last new
+//! machine that has got the retained messages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

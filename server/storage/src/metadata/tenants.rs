@@ -80,10 +80,6 @@ impl Tenants {
         self.by_name.get(name)
     }
 
-    pub fn names(&self) -> impl Iterator<Item = &String> {
-        self.by_name.keys()
-    }
-
     /// Returns the tenant with which a user's name begins, whether or not the user is its member.
     pub fn with_prefix_of(&self, user: &str) -> Option<&Arc<Tenant>> {
         self.get(user.split_once('.')?.0)
