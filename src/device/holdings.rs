@@ -71,6 +71,30 @@ fn rows(holdings: &Value) -> Vec<[String; 3]> {
     rows
 }
 
+/// Refuses a purge while a document names one of the tenant's topics, because its sites would create that topic again.
+fn check_documents(registry: &Registry, holdings: &Value) -> Result<(), Failure> {
+    let Some(topics) = holdings["sites"][0]["topics"].as_array() else { return Ok(()) };
+    let documents = registry.documents().unwrap_or_else(|failure| {
+        output::note(&format!("The documents of the sites were not checked: {}", failure.in_one_line()));
+        Default::default()
+    });
+    for (name, stored) in &documents {
+        let in_use = stored.current.iter().chain(stored.previous.iter().filter(|_| stored.first_sites.is_some()));
+        for (item, values) in in_use.flat_map(|document| &document.settings) {
+            let mut named = item.strip_prefix("topics.").into_iter().chain(values.values().map(String::as_str));
+            if let Some(topic) = named.find(|named| topics.iter().any(|topic| topic == named)) {
+                return Err(Failure::new(format!(
+                    "the document {name} names the topic {topic}, so a site would create it again"
+                ))
+                .next(format!(
+                    "nothing was changed; first remove [{item}] from its file, and run `tidemark edge apply`"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
 fn print(rows: impl IntoIterator<Item = [String; 3]>) -> Result<(), Failure> {
     let mut out = output::stdout();
     output::table(&mut out, &Vec::from_iter(rows.into_iter().map(Vec::from)))?;
@@ -103,6 +127,7 @@ impl Delete {
         let holdings =
             fetch(&registry, tenant).map(Some).or_else(|error| if self.purge { Err(error) } else { Ok(None) })?;
         let all = holdings.as_ref().map(rows).unwrap_or_default();
+        holdings.iter().filter(|_| self.purge).try_for_each(|holdings| check_documents(&registry, holdings))?;
         if self.purge && !self.yes {
             if !registry.json {
                 print(all)?;
@@ -116,9 +141,11 @@ impl Delete {
         }
         let purge = [("purge", self.purge.then_some("true"))];
         registry.call("DELETE", ["tenants", tenant, ""], &purge, &Value::Null)?;
-        for [kind, name, remark] in all.iter().filter(|[kind, ..]| !["administrator", "ACLs"].contains(&&**kind)) {
+        for [kind, name, remark] in all.iter().filter(|[kind, ..]| kind != "ACLs") {
             let fate = match (&**kind, self.purge) {
-                ("site", true) => "deletes the tenant's topics as soon as it is connected",
+                ("administrator", _) if all.iter().any(|[kind, user, _]| kind == "user" && user == name) => continue,
+                ("administrator", _) => "loses the tenant's ACLs, and keeps its login and its quotas",
+                ("site", true) => "deletes the tenant's topics and the routes on them as soon as it is connected",
                 ("site", false) => "keeps the tenant's topics",
                 ("user", _) | (_, true) => "is deleted",
                 ("route", _) if remark.is_empty() => "is deleted",

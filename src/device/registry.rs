@@ -1,13 +1,17 @@
 //! Calls the management API over a Kafka connection. The calls block, because the commands do one thing at a time.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use clap::Args;
 use serde_json::Value;
 use tidemark_client::{
-    Admin, ClientError,
+    Client, ClientError,
     wire::devices::{ManageDevicesRequest, ManageDevicesResponse, Parameter},
 };
+use tidemark_link::{Operator, settings::StoredDocument};
 use tokio::runtime::{Builder, Runtime};
 
 pub(super) use crate::output::cell;
@@ -30,7 +34,7 @@ pub(crate) struct Access {
 
 pub(super) struct Registry {
     runtime: Runtime,
-    admin: Admin,
+    client: Client,
     pub json: bool,
 }
 
@@ -40,8 +44,8 @@ pub(super) type Path<'a> = [&'a str; 3];
 impl Access {
     pub(super) fn connect(&self) -> Result<Registry, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let admin = runtime.block_on(self.bootstrap.client())?.admin();
-        Ok(Registry { runtime, admin, json: self.json })
+        let client = runtime.block_on(self.bootstrap.client())?;
+        Ok(Registry { runtime, client, json: self.json })
     }
 }
 
@@ -85,6 +89,11 @@ pub(super) fn accepted(response: ManageDevicesResponse) -> Result<ManageDevicesR
 }
 
 impl Registry {
+    /// Returns the documents of settings that the core has for its sites.
+    pub fn documents(&self) -> Result<BTreeMap<String, StoredDocument>, Failure> {
+        Ok(self.runtime.block_on(Operator(self.client.clone()).documents())?)
+    }
+
     pub fn exchange(
         &self,
         method: &str,
@@ -97,7 +106,7 @@ impl Registry {
         let parameters = parameters.iter().filter_map(|(name, value)| Some(Parameter::new(name, (*value)?))).collect();
         let request =
             ManageDevicesRequest { method: method.to_owned(), resource, tenant, device, parameters, body: body.into() };
-        let send = || self.runtime.block_on(self.admin.manage_devices(&request, wait));
+        let send = || self.runtime.block_on(self.client.admin().manage_devices(&request, wait));
         match send() {
             // The client asks another broker next.
             Err(ClientError::Disconnected { .. }) if method == "GET" => Ok(send()?),
@@ -118,7 +127,7 @@ impl Registry {
 
     pub fn lacks_password(&self, user: &str) -> bool {
         self.runtime
-            .block_on(self.admin.describe_scram_credentials())
+            .block_on(self.client.admin().describe_scram_credentials())
             .is_ok_and(|all| all.iter().all(|one| one.user != user))
     }
 

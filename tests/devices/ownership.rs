@@ -5,7 +5,10 @@ use harness::{free_address, http::Http, until};
 use super::setup::*;
 use crate::{
     amqp::setup::log_in,
-    edge::sites::{await_output, await_values, core, invite, site},
+    edge::{
+        managed::apply,
+        sites::{await_output, await_values, core, invite, site},
+    },
     program::CommandOutput,
     security::fixture::SecureBroker,
 };
@@ -162,7 +165,9 @@ fn an_offline_site_gives_nothing_of_a_former_tenant_to_the_next() {
     core.run("tenant create farm --edge plant").success();
     core.run("tenant set farm --user bob").fails_with("an earlier tenant");
     core.run("tenant delete farm --purge --yes").success();
-    core.run("tenant create farm --user bob --edge plant").fails_with("has yet to purge");
+    for flag in ["", " --adopt"] {
+        core.run(&format!("tenant create farm --user bob --edge plant{flag}")).fails_with("has yet to purge");
+    }
 
     let edge = edge.restart();
     until("the site has purged", || core.run("tenant create farm --user bob --edge plant").code == Some(0));
@@ -174,7 +179,7 @@ fn an_offline_site_gives_nothing_of_a_former_tenant_to_the_next() {
 }
 
 #[test]
-fn a_purge_at_an_offline_site_is_no_loss() {
+fn a_purge_at_an_offline_site_leaves_nothing_and_is_no_loss() {
     let core = core("").start();
     let mut edge = with_ports(site(&format!("--join {}", invite(&core, "plant")))).start();
     cli(&core, "tenant create farm --edge plant").success();
@@ -183,13 +188,27 @@ fn a_purge_at_an_offline_site_is_no_loss() {
     cli(&core, "device command farm pump delivered --ttl 1h").success();
     assert_eq!(pump.next_command(&edge, 30).unwrap(), "delivered");
     await_output(&edge, "consume __mirror_state", "to.plant.hono.remote_command.farm");
+    cli(&edge, "device command farm pump local --ttl 1h").success();
+    await_output(&core, "topic list", "plant.hono.command.farm");
+    cli(&edge, "route add own --from hono.telemetry.farm --to readings").success();
     edge.terminate();
     cli(&core, "device command farm pump queued --ttl 1h").success();
+    apply(&core, "select = {}\ntopics.\"hono.event.farm\" = {}", "--yes").success();
+    cli(&core, "tenant delete farm --purge --yes").fails_with("the document bakeries names the topic hono.event.farm");
+    cli(&core, "edge settings delete bakeries --yes").success();
     cli(&core, "tenant delete farm --purge --yes").success();
+    assert!(!cli(&core, "topic list").success().contains(".farm"));
 
     let edge = edge.restart();
     until("the site has purged", || cli(&core, "tenant describe farm").code == Some(1));
     assert_eq!([&core, &edge].map(|broker| cli(broker, "cluster losses --json").success()), ["", ""]);
+    assert_eq!(cli(&edge, "route list --json").success(), "");
+
+    // The command that a refused creation advises works although nothing else is known of the tenant.
+    cli(&edge, "topic create hono.event.farm").success();
+    await_output(&core, "topic list", "plant.hono.event.farm");
+    cli(&core, "tenant delete farm --purge --yes").success();
+    until("the site has purged again", || !cli(&edge, "topic list").success().contains(".farm"));
 }
 
 #[test]

@@ -4,7 +4,7 @@ mod clusters;
 mod confinement;
 mod enrolment;
 mod keys;
-mod managed;
+pub mod managed;
 pub mod middlebox;
 mod replacement;
 mod services;

@@ -139,6 +139,8 @@ impl Tenancy {
         }
         for site in &self.sites {
             parts.push(topic(named(&format!("{site}."), RESPONSE), reading));
+            // These commands come from the site's own users.
+            parts.push(topic(named(&format!("{site}."), COMMAND), &[]));
             parts.push(topic(named(&format!("{DOWN_PREFIX}{site}."), REMOTE_COMMAND), commanding));
         }
         parts

@@ -137,9 +137,10 @@ impl Call<'_> {
         // The controller checks the tenant's own prefix.
         parts.retain(|part| part.name != format!("{id}.") && held.iter().all(|own| own.name != part.name));
         let remains = self.registry.read(|view| Remains::all(view.own, id));
-        let at_site = remains.iter().find(|one| is_new_site(&one.edge));
-        let is_adopted = self.flag("adopt")? == Some(true);
-        if let Some(Remains { edge, .. }) = at_site.filter(|one| one.purges && !is_adopted) {
+        let mut at_sites = remains.iter().filter(|one| is_new_site(&one.edge));
+        let (at_site, is_adopted) = (at_sites.clone().next(), self.flag("adopt")? == Some(true));
+        // A purge is final, so nobody can adopt these records.
+        if let Some(Remains { edge, .. }) = at_sites.find(|one| one.purges) {
             return Err(Cause::Conflict.because(format!(
                 "the edge {edge} has yet to purge the records of an earlier tenant with this id; wait until it is connected, or \
                  choose another id"

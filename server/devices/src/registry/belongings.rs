@@ -107,7 +107,7 @@ impl Registry {
         Ok(())
     }
 
-    /// At an edge, removes the topics of the tenants that the core has purged, unless the edge has a tenant with that id.
+    /// At an edge, removes the topics of the tenants that the core has purged, and the routes on them. It spares a tenant of its own.
     pub(super) async fn purge_for_core(&self, topics: &TopicTemplate) -> Result {
         for Remains { tenant, edge, uid, .. } in self.read(|view| Remains::all(view.of_core, "")) {
             let key = format!("{PURGED}{tenant}/{edge}");
@@ -115,8 +115,19 @@ impl Registry {
             if is_done || self.tenant(&tenant).is_some() || crate::names::check_tenant_id(&tenant).is_err() {
                 continue;
             }
-            for name in topics.of_deleted(&tenant).topics_at_site() {
-                self.purge_topic(&name).await?;
+            let (admin, names) = (self.cluster.client.admin(), topics.of_deleted(&tenant).topics_at_site());
+            for route in admin.describe_routes().await? {
+                if names.contains(&route.source) || names.contains(&route.target) {
+                    admin.remove_route(&route.name).await?;
+                    tracing::warn!(
+                        tenant,
+                        route = route.name,
+                        "the core has purged the tenant, so this route was removed"
+                    );
+                }
+            }
+            for name in &names {
+                self.purge_topic(name).await?;
             }
             tracing::warn!(tenant, "the core has purged the tenant, so its topics were deleted here");
             self.update(&mut |_| Ok(vec![(key.clone(), Some(uid.clone().into()))])).await?;
