@@ -265,6 +265,11 @@ impl Invite {
                 "the token works once, until {until}; at the edge, run `tidemark server --join TOKEN{managed}{certificate}`"
             ));
             output::note(&format!("{name} may have {}", shown_limits(edge.limits)));
+            if self.replace {
+                output::note(
+                    "retained MQTT messages return to the new machine only if the core runs with --mqtt-sites",
+                );
+            }
         }
         Ok(())
     }

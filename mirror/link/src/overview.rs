@@ -194,9 +194,14 @@ impl Overview {
                 .any(|edge| edge.name == name && matches!(edge.state, EdgeState::Online | EdgeState::Revoked))
         };
         if let Some(Knock { name, .. }) = self.knocks.iter().find(|knock| !is_settled(&knock.name)) {
+            // A revocation would end the key or the token of the edge that has this name.
+            let otherwise = match self.edges.iter().any(|edge| edge.name == *name) {
+                true => format!("this report ends when the machine that you have chosen for {name} is online"),
+                false => format!("`tidemark edge revoke {name}` keeps it out"),
+            };
             all.push(format!(
-        "an edge that calls itself {name} is refused; `tidemark edge list` shows how to admit it, and `tidemark edge revoke {name}` keeps it out"
-    ));
+                "an edge that calls itself {name} is refused; `tidemark edge list` shows how to admit it, and {otherwise}"
+            ));
         }
         all
     }

@@ -77,9 +77,12 @@ impl BrokerServices {
                            use; correct the file that the broker's log names before the next start";
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
         }
-        if self.metrics.has_expiring_certificate() {
-            let message = "a certificate or its CA has less than 14 days left, and the broker's log says which; `tidemark cert renew` \
-                           replaces a certificate, and `tidemark cert rotate` the CAs";
+        if let Some(days) = self.metrics.certificate_days().filter(|days| *days < 14) {
+            let state = if days < 0 { "has expired" } else { "has less than 14 days left" };
+            let message = format!(
+                "a certificate or its CA {state}, and the broker's log says which; `tidemark cert renew` replaces a certificate, \
+                 `tidemark cert rotate` replaces the CAs, and an edge with --join-certificate needs only its link to the core"
+            );
             problems.push(BrokerProblem::new(kind::CERTIFICATE, message));
         }
         if image.has_namespaces() && image.topic(CORE_TOPIC).is_some() && !self.config.accepts_edges {

@@ -39,8 +39,8 @@ impl HandlerMetrics {
         self.registry.counter("tidemark_request_errors_total", "partitions for which a request has failed", &labels)
     }
 
-    pub(super) fn has_expiring_certificate(&self) -> bool {
-        self.registry.lowest("tidemark_certificate_expiry_days").is_some_and(|days| days < 14)
+    pub(super) fn certificate_days(&self) -> Option<i64> {
+        self.registry.lowest("tidemark_certificate_expiry_days")
     }
 
     pub(super) fn has_unusable_tls_file(&self) -> bool {

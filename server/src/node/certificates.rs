@@ -16,6 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 86_400_000;
 /// A warning is logged when fewer than this many days remain.
 const WARNING_DAYS: [i64; 4] = [0, 1, 7, 30];
+const RENEWAL: &str = "replace the keystore file, or restore the link if a core issues the certificate";
 
 /// Watches the certificate of one port.
 #[derive(Debug)]
@@ -145,8 +146,8 @@ impl CertificateWatch {
                     "the CA of the certificate {state}; `tidemark cert rotate` replaces it"
                 );
             }
-            Some(0) => tracing::error!(listener, "the certificate has expired; replace the keystore file"),
-            Some(_) => tracing::warn!(listener, days_left, "the certificate expires soon; replace the keystore file"),
+            Some(0) => tracing::error!(listener, "the certificate has expired; {RENEWAL}"),
+            Some(_) => tracing::warn!(listener, days_left, "the certificate expires soon; {RENEWAL}"),
             None => {}
         }
         self.last_warning = warning;
