@@ -286,9 +286,10 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
     let (a, b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
     let rules = |all| format!("select = {{}}\nmqtt.rules = [{all}]\n");
     apply(&core, &rules(r#""raw/# sensors""#), "--yes").success();
-    for (wrong, words) in
-        [(r##""Raw/# sensors", "# -""##, "messages are refused"), (r#""Raw/# sensors""#, "match no rule")]
-    {
+    for (wrong, words) in [
+        (r##""Raw/# sensors", "# -""##, "are refused below \"raw\""),
+        (r#""Raw/# sensors""#, "match no rule below \"raw\""),
+    ] {
         apply(&core, &(rules(wrong) + "topics.other = {}"), "--yes --first a --watch 1m --no-wait").success();
         until(words, || {
             Connect::default()
@@ -303,6 +304,29 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
     client(&b).publish("raw/1", "kept");
     await_values(&b, "sensors", "kept");
     assert!(cli(&core, "edge settings history bakeries").success().contains("only at its first sites"));
+}
+
+#[test]
+fn neither_an_earlier_stray_message_nor_a_restart_hides_the_harm_of_a_change() {
+    let mut core = core("").start();
+    let (mut a, _b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    let rules = |filter| format!("select = {{}}\nmqtt.rules = [\"{filter} sensors\"]");
+    let publish_until_stored = |edge: &Broker, level: &str| {
+        until("the site has stored the refusal", || {
+            let message = Message::new(QOS1, &format!("{level}/1"), "x");
+            Connect::default().try_to(edge.port("mqtt")).map(|mut own| own.try_publish(&message)).ok();
+            cli(edge, "consume __tidemark_link").out.contains(&format!("\"{level}\""))
+        });
+    };
+    apply(&core, &rules("raw/#"), "--yes").success();
+    publish_until_stored(&a, "laptop");
+    apply(&core, &rules("Raw/#"), "--yes --first a --watch 1m --no-wait").success();
+    until("the site has the change", || cli(&a, "consume __tidemark_link").out.contains("Raw/#"));
+    core.terminate();
+    publish_until_stored(&a, "raw");
+    a.kill();
+    let (core, _a) = (core.restart(), a.restart());
+    await_output(&core, "edge status a", "match no rule below \"raw\"");
 }
 
 #[test]

@@ -11,6 +11,8 @@ mod random;
 #[doc(hidden)]
 pub mod recent_log;
 #[doc(hidden)]
+pub mod refusals;
+#[doc(hidden)]
 pub mod shares;
 mod sort;
 mod states;

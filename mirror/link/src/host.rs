@@ -201,12 +201,6 @@ pub trait Host: Send + Sync {
         false
     }
 
-    /// Returns how often the broker has refused each kind of thing, which a clause describes.
-    #[doc(hidden)]
-    fn refusals(&self) -> Vec<(&'static str, u64)> {
-        Vec::new()
-    }
-
     /// Whether the broker's ports use a certificate from the core.
     #[doc(hidden)]
     fn wants_certificate(&self) -> bool {

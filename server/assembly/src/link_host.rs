@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use tidemark_amqp::Router;
 use tidemark_client::{
     Admin, ClientConfig,
-    wire::{Secret, broker::kind, health::Loss, mqtt::DEFAULT_TOPIC, stored_queue::StoredQueue},
+    wire::{Secret, broker::kind, health::Loss, stored_queue::StoredQueue},
 };
 use tidemark_devices::DeviceService;
 use tidemark_export::reading::remote;
@@ -52,7 +52,6 @@ pub(super) struct LinkHost {
     /// It is `None` if the operator has turned settings from the core off.
     applier: Option<Arc<dyn Applier>>,
     is_managed: bool,
-    registry: tidemark_server::metrics::Registry,
     certificate: Option<std::path::PathBuf>,
     compresses: bool,
     /// The id of the broker, and the link's settings in its file.
@@ -86,7 +85,6 @@ impl LinkHost {
             start_wait: Default::default(),
             forwarding: Default::default(),
             applier: None,
-            registry: node.registry().clone(),
             is_managed: config.link.is_managed,
             certificate: None,
             compresses: config.link.compresses,
@@ -315,25 +313,6 @@ impl Host for LinkHost {
 
     fn has_ownership(&self) -> bool {
         self.broker.image().allows(tidemark_server::metadata::Format::Ownership, 0)
-    }
-
-    fn refusals(&self) -> Vec<(&'static str, u64)> {
-        let ([logins, requests], total) = (audit::refusals(), |name| self.registry.total(name));
-        let unmatched =
-            self.broker.image().topic(DEFAULT_TOPIC).and_then(|own| self.probe.state.partitions().get(own.id, 0));
-        vec![
-            ("logins fail", logins + total("tidemark_devices_logins_failed_total")),
-            ("ACLs deny requests", requests),
-            (
-                "MQTT messages are refused",
-                total("tidemark_mqtt_publishes_refused_total") + total("tidemark_mqtt_publishes_dropped_total"),
-            ),
-            ("AMQP messages are refused", total("tidemark_amqp_messages_refused_total")),
-            (
-                "MQTT messages match no rule, and go to the topic mqtt",
-                unmatched.map_or(0, |own| own.log_end_offset() as u64),
-            ),
-        ]
     }
 
     fn wants_certificate(&self) -> bool {

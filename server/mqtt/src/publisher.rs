@@ -7,9 +7,10 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{Traffic, partition_by_key};
+use tidemark_client::{Traffic, partition_by_key, wire::mqtt::DEFAULT_TOPIC};
 use tidemark_record::dedup::Verdict;
 use tidemark_server_gateway::{Admitted, PendingWrite, Permit, digest};
+use tidemark_system::refusals;
 
 use crate::{
     former_rules::PartitionId,
@@ -112,6 +113,10 @@ impl Publisher<'_> {
     /// Like [`Self::check`]. A refused message counts against the quota, too.
     fn check_charged(&self, content: &Publish) -> Result<(Target, bool)> {
         let checked = self.check(content).inspect_err(|_| self.identity.charge(Traffic::Produce, self.size(content)));
+        let is_in_default = checked.as_ref().is_ok_and(|(target, _)| target.topic == DEFAULT_TOPIC);
+        if refusals::is_kept() && is_in_default && !self.identity.rules().has_rule_for(&content.name) {
+            refusals::note("MQTT messages match no rule below", name::first_level(&content.name));
+        }
         checked.map_err(Refusal::into_final)
     }
 

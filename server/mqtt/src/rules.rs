@@ -69,6 +69,11 @@ impl Rules {
         self.0.iter().take(self.0.len().saturating_sub(1)).map(text).collect()
     }
 
+    /// Whether a name matches any rule but the last, which takes all the rest.
+    pub(crate) fn has_rule_for(&self, name: &str) -> bool {
+        self.0.iter().rev().skip(1).any(|rule| rule.overlap(name).is_some())
+    }
+
     /// Whether a rule has exactly this topic, so that no client has chosen a part of it.
     pub(crate) fn names(&self, topic: &str) -> bool {
         self.0.iter().any(|rule| rule.topic == topic)

@@ -3,15 +3,9 @@
 //! Each kind of event has its own rate limit per source, so a flood of denials cannot hide a change or another
 //! client's denial. The field `suppressed` counts the events of the same kind that were dropped before a line.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    net::IpAddr,
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Display, net::IpAddr, time::Duration};
 
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, refusals};
 use tokio::time::Instant;
 
 use super::Principal;
@@ -33,18 +27,9 @@ static LOGINS: Mutex<RateLimit> = Mutex::new(RateLimit::new(20));
 static DENIALS: Mutex<RateLimit> = Mutex::new(RateLimit::new(20));
 static CHANGES: Mutex<RateLimit> = Mutex::new(RateLimit::new(1000));
 
-static FAILED_LOGINS: AtomicU64 = AtomicU64::new(0);
-static DENIED_REQUESTS: AtomicU64 = AtomicU64::new(0);
-
-/// Returns the numbers of failed logins and of denied requests in this process.
-#[doc(hidden)]
-pub fn refusals() -> [u64; 2] {
-    [&FAILED_LOGINS, &DENIED_REQUESTS].map(|count| count.load(Ordering::Relaxed))
-}
-
 /// Logs a failed login. `user` is the name that the client claimed; `reason` must not contain a secret.
 pub fn login_failed(user: Option<&str>, address: IpAddr, mechanism: &str, reason: &dyn Display) {
-    FAILED_LOGINS.fetch_add(1, Ordering::Relaxed);
+    refusals::note("logins fail for", user.unwrap_or(mechanism));
     // The limit is per address, because a client that has not logged in can claim any number of names.
     let Some(suppressed) = admit(&LOGINS, &address.to_string()) else { return };
     let principal = user.map_or_else(Principal::anonymous, Principal::user);
@@ -56,8 +41,10 @@ pub fn login_failed(user: Option<&str>, address: IpAddr, mechanism: &str, reason
 
 /// Logs that the authorizer denied an operation.
 pub fn denied(principal: &Principal, address: IpAddr, operation: Operation, resource: ResourceType, name: &str) {
-    DENIED_REQUESTS.fetch_add(1, Ordering::Relaxed);
     let (principal, name) = (truncate(principal.as_str()), truncate(name));
+    if refusals::is_kept() {
+        refusals::note("ACLs deny the requests of", &format!("{principal} for {name}"));
+    }
     let Some(suppressed) = admit(&DENIALS, principal) else { return };
     tracing::warn!(target: TARGET, principal, %address, ?operation, ?resource, name, suppressed, "request denied");
 }

@@ -1,6 +1,6 @@
 //! Lets a change spread once its first sites work with it, and holds it at the first harm.
 //!
-//! Harm is any problem, and any kind of refusal, that a first site did not have before. The core does not know the kinds of
+//! Harm is any problem, and any refusal of a user or a topic, that a first site did not have before. The core does not know the kinds of
 //! problems, so it compares their texts without the figures.
 
 use std::{
@@ -30,7 +30,7 @@ const HARM_LASTS: Duration = Duration::from_secs(8);
 /// A change that has not spread this long after its waiting time fails the check.
 const STUCK_AFTER_MS: u64 = 120_000;
 
-/// Such a problem cannot be left over from earlier settings.
+/// Such a problem cannot be left over from earlier settings, so it holds a change at once.
 const SINCE_CHANGE: &str = "with these settings, ";
 
 /// A change that waits for its first sites.
@@ -212,7 +212,8 @@ impl Core {
         watch.harmed_since = harm.as_ref().map(|_| watch.harmed_since.unwrap_or_else(Instant::now));
 
         let key = format!("{ROLLOUT}{name}");
-        let changes = if watch.harmed_since.is_some_and(|since| since.elapsed() >= HARM_LASTS) {
+        let is_certain = harm.as_ref().is_some_and(|(_, problem)| problem.starts_with(SINCE_CHANGE));
+        let changes = if is_certain || watch.harmed_since.is_some_and(|since| since.elapsed() >= HARM_LASTS) {
             tracing::warn!(document = name, ?harm, "a first site has a new problem, so the change is held");
             vec![rows::put(key, &Rollout { harm, ..rollout.clone().unwrap_or_default() })]
         } else if watch.works_since.is_some_and(|since| since.elapsed().as_millis() >= document.wait_ms.into()) {

@@ -170,11 +170,10 @@ impl Edge {
         loop {
             let (pong, next_pin) = answers.borrow_and_update().clone();
             let settings = self.managed.outcome.borrow().clone();
-            let refusals =
-                settings.as_ref().map(|own| self.managed.refusals.lock().update(own, self.site.host.refusals()));
+            let refusals = settings.as_ref().map(|own| self.refusals(own)).unwrap_or_default();
             let report = Report {
                 health: self.health_for_core(encode(&(&settings, &refusals)).len()),
-                refusals: refusals.unwrap_or_default(),
+                refusals,
                 settings,
                 next_pin,
                 pong,

@@ -50,7 +50,8 @@ pub(super) struct Managed {
     pub outcome: watch::Sender<Option<Outcome>>,
     /// Whether the core has never been able to say what this site must keep.
     is_in_doubt: AtomicBool,
-    pub refusals: tidemark_system::Mutex<super::refusals::Refusals>,
+    /// It is `None` until this broker has read the stored ones.
+    pub refusals: tidemark_system::Mutex<Option<super::refusals::Refusals>>,
 }
 
 #[deny(clippy::missing_trait_methods)]
@@ -142,6 +143,7 @@ impl Edge {
     pub(super) fn forget_settings(&self) {
         self.managed.fetched.send_replace(None);
         self.managed.outcome.send_replace(None);
+        *self.managed.refusals.lock() = None;
     }
 
     /// Whether the settings keep a topic at the site. That holds also while they cannot be applied to it.
@@ -198,11 +200,8 @@ impl Edge {
         // The failures reach the core and the check as a part of the outcome.
         let job = self.job("managed-settings", "the settings from the core are not applied").telling(Audience::Nobody);
         let job = job.woken_by(self.managed.fetched.subscribe()).woken_by(self.site.host.changes());
-        job.pausing(PAUSES[0])
-            .every(PAUSES[1])
-            .retrying(PAUSES[0], PAUSES[1])
-            .run_with(|| None, |last, _| self.apply(&*applier, last).boxed())
-            .await;
+        let job = job.pausing(PAUSES[0]).every(PAUSES[1]).retrying(PAUSES[0], PAUSES[1]);
+        tokio::join!(job.run_with(|| None, |last, _| self.apply(&*applier, last).boxed()), self.keep_noting_refusals());
     }
 
     /// `last` is `None` before the first round on this broker.

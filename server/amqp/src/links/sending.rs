@@ -164,6 +164,9 @@ impl Client {
     /// Counts the outcome of a client's message. The log gets a refusal, and whatever the client will not hear of.
     pub fn note_outcome(&self, outcome: &Outcome, is_logged: bool) {
         (if *outcome == Outcome::Accepted { &self.services.accepted } else { &self.services.refused })(1);
+        if *outcome != Outcome::Accepted {
+            tidemark_system::refusals::note("AMQP messages are refused for", self.access.actor.user());
+        }
         if is_logged && let Err(fault) = outcome.clone().into_result() {
             self.warn("the broker has not accepted a message", &fault);
         }

@@ -101,13 +101,6 @@ impl Registry {
         self.0.lock().get(name)?.series.values().filter_map(value).min()
     }
 
-    /// Returns the sum of the counters with this name.
-    #[doc(hidden)]
-    pub fn total(&self, name: &str) -> u64 {
-        let value = |metric: &Metric| if let Metric::Counter(counter) = metric { counter.get() } else { 0 };
-        self.0.lock().get(name).map_or(0, |family| family.series.values().map(value).sum())
-    }
-
     /// Renders all metrics in the Prometheus text format 0.0.4, sorted by name.
     pub fn render(&self) -> String {
         let mut registry = prometheus_client::registry::Registry::default();
