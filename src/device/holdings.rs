@@ -84,7 +84,7 @@ fn check_documents(registry: &Registry, holdings: &Value) -> Result<(), Failure>
             let mut named = item.strip_prefix("topics.").into_iter().chain(values.values().map(String::as_str));
             if let Some(topic) = named.find(|named| topics.iter().any(|topic| topic == named)) {
                 return Err(Failure::new(format!(
-                    "the document {name} names the topic {topic}, so a site would create it again"
+                    "the document {name} names the topic {topic}, so a site could create it again"
                 ))
                 .next(format!(
                     "nothing was changed; first remove [{item}] from its file, and run `tidemark edge apply`"

@@ -203,12 +203,18 @@ fn a_purge_at_an_offline_site_leaves_nothing_and_is_no_loss() {
     until("the site has purged", || cli(&core, "tenant describe farm").code == Some(1));
     assert_eq!([&core, &edge].map(|broker| cli(broker, "cluster losses --json").success()), ["", ""]);
     assert_eq!(cli(&edge, "route list --json").success(), "");
+}
 
-    // The command that a refused creation advises works although nothing else is known of the tenant.
-    cli(&edge, "topic create hono.event.farm").success();
-    await_output(&core, "topic list", "plant.hono.event.farm");
-    cli(&core, "tenant delete farm --purge --yes").success();
-    until("the site has purged again", || !cli(&edge, "topic list").success().contains(".farm"));
+#[test]
+fn a_purge_spares_the_copies_of_a_tenant_that_an_edge_has_created() {
+    let core = SecureBroker::start(&format!("tidemark.edge.listener={}", free_address()));
+    let edge = with_ports(site(&format!("--join {}", core.run("edge invite shop").success().trim()))).start();
+    cli(&edge, "tenant create farm").success();
+    assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
+    until("the reading has arrived", || core.run("consume shop.hono.telemetry.farm").out == "x\n");
+    core.run("tenant create farm --user ann --edge shop").fails_with("the edge shop has sent the topic");
+    core.run("tenant delete farm --purge --yes").fails_with("there is no tenant");
+    assert_eq!(core.run("consume shop.hono.telemetry.farm").success(), "x\n");
 }
 
 #[test]

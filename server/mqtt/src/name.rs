@@ -90,12 +90,6 @@ pub(crate) fn is_reserved(name: &str) -> bool {
         && !matches("$SYS/broker/connection/+/state", name)
 }
 
-/// Returns a name up to the end of its first level that is not empty.
-pub(crate) fn first_level(name: &str) -> &str {
-    let start = name.len() - name.trim_start_matches('/').len();
-    name[start..].find('/').map_or(name, |end| &name[..start + end])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

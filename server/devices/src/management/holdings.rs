@@ -102,20 +102,11 @@ impl Call<'_> {
         Ok(holdings)
     }
 
-    /// The sites of a deleted tenant include all whose copies would keep a new tenant from getting its name.
-    fn deleted(&self, id: &str) -> Tenancy {
-        let (broker, tenancy) = (&self.devices.cluster.broker, self.devices.config.topics.of_deleted(id));
-        let (at_site, all) = (tenancy.topics_at_site(), broker.topics_under(""));
-        let copies = all.iter().filter_map(|(name, _)| name.split_once('.'));
-        let copies = copies.filter(|(edge, topic)| at_site.iter().any(|own| own == topic) && broker.has_edge(edge));
-        let sites = BTreeSet::from_iter(copies.map(|(edge, _)| edge.to_owned()));
-        Tenancy { sites: sites.into_iter().collect(), ..tenancy }
-    }
-
     /// Returns the tenant, or what a deleted one would have been, with the parts under its name.
     pub(super) fn subject(&self) -> (Tenancy, Vec<Part>) {
         let (id, topics) = (&self.request.tenant, &self.devices.config.topics);
-        let mut tenancy = self.registry.tenant(id).map_or_else(|| self.deleted(id), |tenant| tenant.tenancy(topics));
+        let mut tenancy =
+            self.registry.tenant(id).map_or_else(|| topics.of_deleted(id), |tenant| tenant.tenancy(topics));
         let remains = self.registry.read(|view| Remains::all(view.own, id));
         let new_sites = Vec::from_iter(
             remains.iter().map(|one| &one.edge).filter(|edge| !edge.is_empty() && !tenancy.sites.contains(edge)),

@@ -146,7 +146,18 @@ impl Call<'_> {
                  choose another id"
             )));
         }
-        let found = match (self.topics_among(&parts).first(), at_site) {
+        let existing = self.topics_among(&parts);
+        // A purge leaves such a topic alone, because it may belong to a tenant that was created at the edge.
+        let is_unknown = |edge: &str| before.is_none() && remains.iter().all(|one| one.edge != edge);
+        let mut copies = existing.iter().filter_map(|name| name.split_once('.'));
+        let of_edge = copies.find(|(edge, _)| tenant.edges().contains(edge) && is_unknown(edge));
+        if let Some((edge, topic)) = of_edge.filter(|_| has_users && !is_adopted) {
+            return Err(Cause::Conflict.because(format!(
+                "the edge {edge} has sent the topic {topic}, which the tenant would get; delete it there and {edge}.{topic} \
+                 here, choose another id, or add --adopt to give it to the user"
+            )));
+        }
+        let found = match (existing.first(), at_site) {
             (Some(topic), _) => format!("the topics of an earlier tenant with this id still exist, such as {topic}"),
             (None, Some(Remains { edge, .. })) => {
                 format!("the edge {edge} may still have records of an earlier tenant with this id")
