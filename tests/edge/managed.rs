@@ -286,16 +286,14 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
     let (a, b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
     let rules = |all| format!("select = {{}}\nmqtt.rules = [{all}]\n");
     apply(&core, &rules(r#""raw/# sensors""#), "--yes").success();
+    until("a device has worked", || try_publish(&a, "raw/1"));
     for (wrong, words) in [
-        (r##""Raw/# sensors", "# -""##, "are refused below \"raw\""),
-        (r#""Raw/# sensors""#, "match no rule below \"raw\""),
+        (r##""Raw/# sensors", "# -""##, "are refused for \"raw/1\""),
+        (r#""Raw/# sensors""#, "instead of following \"raw/#\""),
     ] {
         apply(&core, &(rules(wrong) + "topics.other = {}"), "--yes --first a --watch 1m --no-wait").success();
         until(words, || {
-            Connect::default()
-                .try_to(a.port("mqtt"))
-                .map(|mut own| own.try_publish(&Message::new(QOS1, "raw/1", "x")))
-                .ok();
+            try_publish(&a, "raw/1");
             cli(&core, "edge status a").out.contains(words)
         });
         apply(&core, &(rules(wrong) + "topics.unrelated = {}"), "--yes")
@@ -306,27 +304,28 @@ fn a_refusal_that_the_check_does_not_show_holds_a_change_too() {
     assert!(cli(&core, "edge settings history bakeries").success().contains("only at its first sites"));
 }
 
+/// A change of the rules closes the connections.
+fn try_publish(edge: &Broker, name: &str) -> bool {
+    let connected = Connect::default().try_to(edge.port("mqtt"));
+    connected.is_ok_and(|mut own| own.try_publish(&Message::new(QOS1, name, "x")) == Some(0))
+}
+
 #[test]
-fn neither_an_earlier_stray_message_nor_a_restart_hides_the_harm_of_a_change() {
+fn neither_stray_messages_nor_a_restart_hide_the_harm_of_a_change() {
     let mut core = core("").start();
     let (mut a, _b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
     let rules = |filter| format!("select = {{}}\nmqtt.rules = [\"{filter} sensors\"]");
-    let publish_until_stored = |edge: &Broker, level: &str| {
-        until("the site has stored the refusal", || {
-            let message = Message::new(QOS1, &format!("{level}/1"), "x");
-            Connect::default().try_to(edge.port("mqtt")).map(|mut own| own.try_publish(&message)).ok();
-            cli(edge, "consume __tidemark_link").out.contains(&format!("\"{level}\""))
-        });
-    };
-    apply(&core, &rules("raw/#"), "--yes").success();
-    publish_until_stored(&a, "laptop");
-    apply(&core, &rules("Raw/#"), "--yes --first a --watch 1m --no-wait").success();
-    until("the site has the change", || cli(&a, "consume __tidemark_link").out.contains("Raw/#"));
+    let has_stored = |edge: &Broker, text: &str| cli(edge, "consume __tidemark_link").out.contains(text);
+    apply(&core, &rules("plant/+/temp"), "--yes").success();
+    until("the site has the rule", || try_publish(&a, "plant/7/temp") && !cli(&a, "consume sensors").out.is_empty());
+    assert!(try_publish(&a, "plant/7/debug"));
+    apply(&core, &rules("plant/+/Temp"), "--yes --first a --watch 1m --no-wait").success();
+    until("the site has the change", || has_stored(&a, "plant/+/Temp"));
     core.terminate();
-    publish_until_stored(&a, "raw");
+    until("the site has noted the harm", || try_publish(&a, "plant/7/temp") && has_stored(&a, "instead of following"));
     a.kill();
     let (core, _a) = (core.restart(), a.restart());
-    await_output(&core, "edge status a", "match no rule below \"raw\"");
+    await_output(&core, "edge status a", "instead of following \"plant/+/temp\"");
 }
 
 #[test]

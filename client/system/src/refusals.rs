@@ -2,17 +2,36 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::Mutex;
+use crate::{Mutex, MutexGuard};
+
+/// The kind for the name that a failed login has claimed.
+pub const LOGINS: &str = "logins fail for";
 
 /// Each kind has up to this many subjects, and then an empty one for all others.
 const SUBJECTS_MAX: usize = 5;
 const SUBJECT_BYTES_MAX: usize = 48;
 
 static IS_KEPT: AtomicBool = AtomicBool::new(false);
-static NOTED: Mutex<Vec<Refusal>> = Mutex::new(Vec::new());
+static ALL: Mutex<Refusals> = Mutex::new(Refusals(Vec::new()));
 
-/// The beginning of a sentence, such as `logins fail for`, and its subject.
-pub type Refusal = (String, String);
+/// One subject of one kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Refusal {
+    /// The beginning of a sentence, such as [`LOGINS`].
+    pub kind: String,
+    pub subject: String,
+    /// Whether it has occurred since the reader last cleared this flag.
+    pub is_fresh: bool,
+    /// A time that the reader keeps here.
+    pub at_ms: i64,
+    /// Whether the subject was accepted afterwards, as it is after a mistyped password.
+    pub is_over: bool,
+    /// Whether it has returned after that. It then stays, because one of the subject's clients keeps failing.
+    pub has_returned: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Refusals(pub Vec<Refusal>);
 
 /// Begins to keep refusals.
 pub fn keep() {
@@ -24,33 +43,51 @@ pub fn is_kept() -> bool {
     IS_KEPT.load(Ordering::Relaxed)
 }
 
-/// Notes a refusal. A client can choose the subject, so only its beginning and its plain characters are kept.
-pub fn note(kind: &'static str, subject: &str) {
+/// Returns the refusals for their one reader, which also removes old ones.
+pub fn all() -> MutexGuard<'static, Refusals> {
+    ALL.lock()
+}
+
+/// Notes a refusal.
+pub fn note(kind: &str, subject: &str) {
     if is_kept() {
-        let subject = &subject[..subject.floor_char_boundary(SUBJECT_BYTES_MAX)];
-        let subject = subject.replace(|one: char| one.is_control() || ['"', '\\'].contains(&one), "?");
-        place(&mut NOTED.lock(), kind, &subject);
+        all().note(kind, &plain(subject));
     }
 }
 
-/// Returns the refusals since the last call.
-pub fn take() -> Vec<Refusal> {
-    std::mem::take(&mut NOTED.lock())
+/// Notes that a subject was accepted.
+pub fn withdraw(kind: &str, subject: &str) {
+    if is_kept() {
+        all().withdraw(kind, &plain(subject));
+    }
 }
 
-/// Returns the place of a refusal in a list, to which it is added if necessary. Subjects that differ only in digits share one.
-pub fn place(all: &mut Vec<Refusal>, kind: &str, subject: &str) -> usize {
-    fn letters(text: &str) -> impl Iterator<Item = u8> {
-        text.bytes().filter(|byte| !byte.is_ascii_digit())
+/// A client can choose the subject, so only its beginning and its plain characters are kept.
+fn plain(subject: &str) -> String {
+    let start = &subject[..subject.floor_char_boundary(SUBJECT_BYTES_MAX)];
+    start.replace(|one: char| one.is_control() || ['"', '\\'].contains(&one), "?")
+}
+
+impl Refusals {
+    fn find(&mut self, kind: &str, subject: &str) -> Option<&mut Refusal> {
+        self.0.iter_mut().find(|known| known.kind == kind && known.subject == subject)
     }
-    let is_same = |known: &str| known.is_empty() == subject.is_empty() && letters(known).eq(letters(subject));
-    if let Some(place) = all.iter().position(|known| known.0 == kind && is_same(&known.1)) {
-        place
-    } else if !subject.is_empty() && all.iter().filter(|known| known.0 == kind).count() >= SUBJECTS_MAX {
-        place(all, kind, "")
-    } else {
-        all.push((kind.to_owned(), subject.to_owned()));
-        all.len() - 1
+
+    fn note(&mut self, kind: &str, subject: &str) {
+        if let Some(known) = self.find(kind, subject) {
+            known.has_returned |= std::mem::take(&mut known.is_over);
+            known.is_fresh = true;
+        } else if !subject.is_empty() && self.0.iter().filter(|known| known.kind == kind).count() >= SUBJECTS_MAX {
+            self.note(kind, "");
+        } else {
+            self.0.push(Refusal { kind: kind.into(), subject: subject.into(), is_fresh: true, ..Refusal::default() });
+        }
+    }
+
+    fn withdraw(&mut self, kind: &str, subject: &str) {
+        if let Some(known) = self.find(kind, subject) {
+            known.is_over = !known.has_returned;
+        }
     }
 }
 
@@ -58,12 +95,25 @@ pub fn place(all: &mut Vec<Refusal>, kind: &str, subject: &str) -> usize {
 mod tests {
     use super::*;
 
+    fn open(all: &Refusals) -> Vec<&str> {
+        all.0.iter().filter(|one| !one.is_over).map(|one| &*one.subject).collect()
+    }
+
     #[test]
     fn a_flood_of_subjects_leaves_room_for_other_kinds() {
-        let mut all = Vec::new();
-        let places = ["oven1", "oven22", "a", "b", "c", "d", "e", "f", "a"].map(|user| place(&mut all, "logins", user));
-        assert_eq!(places, [0, 0, 1, 2, 3, 4, 5, 5, 1]);
-        assert_eq!(all[5].1, "");
-        assert_eq!(place(&mut all, "messages", "e"), 6);
+        let mut all = Refusals::default();
+        ["a1", "a2", "b", "a1", "c", "d", "e", "f"].iter().for_each(|user| all.note(LOGINS, user));
+        all.note("messages", "e");
+        assert_eq!(open(&all), ["a1", "a2", "b", "c", "d", "", "e"]);
+    }
+
+    #[test]
+    fn a_success_ends_a_refusal_only_once() {
+        let mut all = Refusals::default();
+        for expected in [&[][..], &["oven"]] {
+            all.note(LOGINS, "oven");
+            all.withdraw(LOGINS, "oven");
+            assert_eq!(open(&all), expected);
+        }
     }
 }

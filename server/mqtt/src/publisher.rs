@@ -113,11 +113,18 @@ impl Publisher<'_> {
     /// Like [`Self::check`]. A refused message counts against the quota, too.
     fn check_charged(&self, content: &Publish) -> Result<(Target, bool)> {
         let checked = self.check(content).inspect_err(|_| self.identity.charge(Traffic::Produce, self.size(content)));
-        let is_in_default = checked.as_ref().is_ok_and(|(target, _)| target.topic == DEFAULT_TOPIC);
-        if refusals::is_kept() && is_in_default && !self.identity.rules().has_rule_for(&content.name) {
-            refusals::note("MQTT messages match no rule below", name::first_level(&content.name));
+        if refusals::is_kept() && checked.as_ref().is_ok_and(|(target, _)| target.topic == DEFAULT_TOPIC) {
+            self.note_lost_rule(&content.name);
         }
         checked.map_err(Refusal::into_final)
+    }
+
+    /// Notes a name that goes to the default topic, if a former rule has given it another.
+    fn note_lost_rule(&self, name: &str) {
+        let former = self.identity.services.former_rules.0.read();
+        if let Some(filter) = former.values().find_map(|change| change.rules.filter_for(name)) {
+            refusals::note("MQTT messages go to the topic mqtt instead of following", &filter);
+        }
     }
 
     /// Charges a message, and creates its topic if that is missing. Also returns its partition.

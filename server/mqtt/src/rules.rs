@@ -69,9 +69,10 @@ impl Rules {
         self.0.iter().take(self.0.len().saturating_sub(1)).map(text).collect()
     }
 
-    /// Whether a name matches any rule but the last, which takes all the rest.
-    pub(crate) fn has_rule_for(&self, name: &str) -> bool {
-        self.0.iter().rev().skip(1).any(|rule| rule.overlap(name).is_some())
+    /// Returns the filter of the rule that gives a name another topic than the default.
+    pub(crate) fn filter_for(&self, name: &str) -> Option<String> {
+        let rule = self.0.iter().find(|rule| rule.overlap(name).is_some())?;
+        (![DEFAULT_TOPIC, DENIED].contains(&&*rule.topic)).then(|| rule.levels.join("/"))
     }
 
     /// Whether a rule has exactly this topic, so that no client has chosen a part of it.

@@ -29,7 +29,7 @@ static CHANGES: Mutex<RateLimit> = Mutex::new(RateLimit::new(1000));
 
 /// Logs a failed login. `user` is the name that the client claimed; `reason` must not contain a secret.
 pub fn login_failed(user: Option<&str>, address: IpAddr, mechanism: &str, reason: &dyn Display) {
-    refusals::note("logins fail for", user.unwrap_or(mechanism));
+    refusals::note(refusals::LOGINS, user.unwrap_or(mechanism));
     // The limit is per address, because a client that has not logged in can claim any number of names.
     let Some(suppressed) = admit(&LOGINS, &address.to_string()) else { return };
     let principal = user.map_or_else(Principal::anonymous, Principal::user);
@@ -43,7 +43,7 @@ pub fn login_failed(user: Option<&str>, address: IpAddr, mechanism: &str, reason
 pub fn denied(principal: &Principal, address: IpAddr, operation: Operation, resource: ResourceType, name: &str) {
     let (principal, name) = (truncate(principal.as_str()), truncate(name));
     if refusals::is_kept() {
-        refusals::note("ACLs deny the requests of", &format!("{principal} for {name}"));
+        refusals::note("ACLs deny requests such as", &format!("{principal} on {name}"));
     }
     let Some(suppressed) = admit(&DENIALS, principal) else { return };
     tracing::warn!(target: TARGET, principal, %address, ?operation, ?resource, name, suppressed, "request denied");

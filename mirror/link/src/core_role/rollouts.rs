@@ -56,7 +56,9 @@ struct Watch {
 }
 
 fn outline(problem: &str) -> String {
-    digest_of(&problem.replace(|one: char| one.is_ascii_digit(), ""))
+    // The digits of a refusal belong to a name.
+    let has_figures = !problem.starts_with(SINCE_CHANGE);
+    digest_of(&problem.replace(|one: char| has_figures && one.is_ascii_digit(), ""))
 }
 
 impl Rollout {

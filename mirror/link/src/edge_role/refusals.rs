@@ -24,29 +24,35 @@ const STORED_AGAIN_MS: u64 = 3_600_000;
 pub(super) struct Refusals {
     /// The digest of the settings that are in place.
     settings: String,
-    /// Each refusal, and about when it has last occurred.
-    all: Vec<(Refusal, i64)>,
+    /// The kind and the subject of each refusal, and about when it has last occurred.
+    all: Vec<(String, String, i64)>,
 }
 
 impl Refusals {
-    fn add(&mut self, new: Vec<Refusal>, now_ms: i64) {
-        self.all.retain(|(_, at_ms)| now_ms.saturating_sub(*at_ms) < REMEMBERED_MS);
-        let (mut known, mut times): (Vec<_>, Vec<_>) = self.all.drain(..).unzip();
-        for (kind, subject) in new {
-            let place = refusals::place(&mut known, &kind, &subject);
-            times.resize(known.len(), now_ms);
-            if times[place].abs_diff(now_ms) > STORED_AGAIN_MS {
-                times[place] = now_ms;
+    /// Dates the process's latest refusals, forgets its old ones, and returns those that last.
+    fn current(settings: String, now_ms: i64) -> Self {
+        let all = &mut refusals::all().0;
+        for one in all.iter_mut() {
+            if std::mem::take(&mut one.is_fresh) && one.at_ms.abs_diff(now_ms) > STORED_AGAIN_MS {
+                one.at_ms = now_ms;
             }
         }
-        self.all = known.into_iter().zip(times).collect();
+        all.retain(|one| now_ms.saturating_sub(one.at_ms) < REMEMBERED_MS);
+        let open = all.iter().filter(|one| !one.is_over);
+        Self { settings, all: open.map(|one| (one.kind.clone(), one.subject.clone(), one.at_ms)).collect() }
+    }
+
+    /// Replaces the process's refusals with these.
+    fn restore(&self) {
+        let restored = |(kind, subject, at_ms)| Refusal { kind, subject, at_ms, ..Refusal::default() };
+        refusals::all().0 = self.all.iter().cloned().map(restored).collect();
     }
 }
 
 impl Edge {
     /// Returns a clause for each refusal under these settings.
     pub(super) fn refusals(&self, outcome: &Outcome) -> Vec<String> {
-        let clause = |((kind, subject), _): &(Refusal, i64)| match subject.is_empty() {
+        let clause = |(kind, subject, _): &(String, String, i64)| match subject.is_empty() {
             true => format!("{kind} others"),
             false => format!("{kind} \"{subject}\""),
         };
@@ -59,27 +65,24 @@ impl Edge {
         refusals::keep();
         // A disk that takes no row has reports of its own.
         let job = self.job("managed-refusals", "a restart would forget what the site has refused");
-        let job = job.telling(Audience::Nobody).woken_by(self.managed.outcome.subscribe()).every(INTERVAL);
-        job.retrying(INTERVAL, INTERVAL)
-            .run_with(|| false, |was_pending, _| self.note_refusals(was_pending).boxed())
-            .await;
+        let job = job.telling(Audience::Nobody).woken_by(self.managed.outcome.subscribe());
+        let job = job.every(INTERVAL).retrying(INTERVAL, INTERVAL);
+        job.run_with(|| true, |was_pending, _| self.note_refusals(was_pending).boxed()).await;
     }
 
-    /// Refusals count only once a change is complete, because those before may be due to the former settings.
     async fn note_refusals(&self, was_pending: &mut bool) -> Result<()> {
-        let Some(outcome) = self.managed.outcome.borrow().clone() else { return Ok(()) };
-        let is_changing = std::mem::replace(was_pending, outcome.applied.is_pending) || outcome.applied.is_pending;
-        let (stored, new) = (rows::get::<Refusals>(&self.table.rows(), ROW).unwrap_or_default(), refusals::take());
-        let own = {
-            let mut own = self.managed.refusals.lock();
-            let own = own.get_or_insert_with(|| stored.clone());
-            if own.settings != outcome.digest {
-                *own = Refusals { settings: outcome.digest, all: Vec::new() };
-            } else if !is_changing {
-                own.add(new, self.site.now_ms());
-            }
-            own.clone()
-        };
+        let Some(Outcome { digest, applied }) = self.managed.outcome.borrow().clone() else { return Ok(()) };
+        let stored: Refusals = rows::get(&self.table.rows(), ROW).unwrap_or_default();
+        let last = self.managed.refusals.lock().clone().unwrap_or_else(|| stored.clone());
+        // What is refused before a change is complete may be due to the former settings.
+        let is_changing = std::mem::replace(was_pending, applied.is_pending) || applied.is_pending;
+        if last.settings != digest {
+            Refusals::default().restore();
+        } else if is_changing {
+            last.restore();
+        }
+        let own = Refusals::current(digest, self.site.now_ms());
+        *self.managed.refusals.lock() = Some(own.clone());
         let is_stored = own.all == stored.all && (own.all.is_empty() || own.settings == stored.settings);
         if !is_stored && self.site.host.has_ownership() {
             self.table.update(&mut |_| vec![rows::put(ROW, &own)]).await?;

@@ -6,6 +6,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tidemark_server_gateway::{Credential, Unverified};
+use tidemark_system::refusals;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -98,7 +99,11 @@ impl Devices {
                     Err(DeviceError { cause: Cause::Unauthorized, text }) => {
                         self.cluster.broker.audit_login(&claimed, address, adapter.name(), text)
                     }
-                    _ => return result.map(|proof| Client { adapter, address, proof: proof.map(Arc::new) }),
+                    _ => {
+                        let proof = result?.map(Arc::new);
+                        refusals::withdraw(refusals::LOGINS, &claimed);
+                        return Ok(Client { adapter, address, proof });
+                    }
                 }
             }
             (self.failed_logins)(1);

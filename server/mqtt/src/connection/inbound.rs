@@ -212,7 +212,7 @@ impl Connection<'_> {
         let (services, identity) = (&self.broker.services, &self.subscriber.identity);
         (if result.is_ok() { &services.metrics.published } else { &services.metrics.refused })(1);
         if let Err(refusal) = &mut result {
-            tidemark_system::refusals::note("MQTT messages are refused below", name::first_level(&name));
+            tidemark_system::refusals::note("MQTT messages are refused for", &name);
             if qos == 2 {
                 self.session.unreleased.remove(&id);
             }

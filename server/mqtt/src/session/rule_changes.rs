@@ -82,9 +82,10 @@ pub(super) fn observe(former: &FormerRules, key: &str, row: Option<&Bytes>) {
 }
 
 impl SessionStore {
-    /// Stores this broker's rules, after a start and after each change, as soon as there are sessions.
+    /// Stores this broker's rules, after a start and after each change, as soon as there are sessions. A managed site
+    /// always does, because it tells its core about the messages that have lost their rule.
     pub async fn record_rules(&self) -> Result {
-        if self.exists() {
+        if self.exists() || tidemark_system::refusals::is_kept() {
             let (mut recorded, rules) = (self.recorded_rules.lock().await, self.services.rules());
             if recorded.as_ref().is_none_or(|known| !Arc::ptr_eq(known, &rules)) {
                 Box::pin(self.compare_rules(&rules)).await?;

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
+use tidemark_system::refusals;
 use tidemark_wire::scram::{self, ClientFirst, ServerExchange};
 use tokio::{sync::Mutex, task::yield_now, time::sleep};
 
@@ -95,7 +96,10 @@ impl Authenticator {
     pub(super) fn check_standing(&self, login: Login) -> Result<Login, LoginError> {
         match self.broker.standing(&login.principal).is_locked_out {
             true => Err(LoginError::Invalid(TENANT_DISABLED)),
-            false => Ok(login),
+            false => {
+                refusals::withdraw(refusals::LOGINS, login.principal.name());
+                Ok(login)
+            }
         }
     }
 
