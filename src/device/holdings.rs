@@ -43,6 +43,21 @@ fn fetch(registry: &Registry, tenant: &str) -> Result<Value, Failure> {
     Ok(body_of(&accepted(registry.exchange("GET", ["holdings", tenant, ""], &[], Vec::new(), RESPONSE_WAIT)?)?))
 }
 
+/// Says which copies with records a new tenant has got from an edge. An older broker cannot list them.
+pub(super) fn note_inheritance(registry: &Registry, tenant: &str, edge: &str) {
+    let holdings = fetch(registry, tenant).unwrap_or_default();
+    let filled = holdings["topics"].as_array().into_iter().flatten().filter(|one| one["bytes"].as_i64() > Some(0));
+    let names =
+        Vec::from_iter(filled.map(|one| cell(&one["name"])).filter(|name| name.starts_with(&format!("{edge}."))));
+    if !names.is_empty() {
+        output::note(&format!(
+            "The tenant takes over the records in {}, and a purge would delete them. If {edge} has a tenant with this id, the \
+             new one replaces it.",
+            names.join(", ")
+        ));
+    }
+}
+
 /// Returns a kind, a name and a remark for each thing.
 fn rows(holdings: &Value) -> Vec<[String; 3]> {
     let all = |key: &str| holdings[key].as_array().cloned().unwrap_or_default();

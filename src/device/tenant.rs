@@ -194,6 +194,7 @@ impl Change {
         if is_new {
             spec["enabled"] = self.enabled.into();
             registry.call("POST", path, &parameters, &spec)?;
+            edge.into_iter().for_each(|edge| holdings::note_inheritance(&registry, &self.tenant, edge));
         } else if spec.is_null() && parameters.iter().all(|(_, value)| value.is_none()) {
             return Err(Failure::new("no option says what to change").next("`tidemark tenant set --help` lists them"));
         } else {

@@ -212,9 +212,11 @@ fn a_purge_spares_the_copies_of_a_tenant_that_an_edge_has_created() {
     cli(&edge, "tenant create farm").success();
     assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
     until("the reading has arrived", || core.run("consume shop.hono.telemetry.farm").out == "x\n");
-    core.run("tenant create farm --user ann --edge shop").fails_with("the edge shop has sent the topic");
+    core.run("tenant create farm --user ann --edge shop").fails_with("may have such a tenant of its own");
     core.run("tenant delete farm --purge --yes").fails_with("there is no tenant");
     assert_eq!(core.run("consume shop.hono.telemetry.farm").success(), "x\n");
+    let notes = core.run("tenant create farm --edge shop").err;
+    assert!(notes.contains("takes over the records in") && notes.contains("shop.hono.telemetry.farm"), "{notes}");
 }
 
 #[test]

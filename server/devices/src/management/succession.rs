@@ -149,12 +149,15 @@ impl Call<'_> {
         let existing = self.topics_among(&parts);
         // A purge leaves such a topic alone, because it may belong to a tenant that was created at the edge.
         let is_unknown = |edge: &str| before.is_none() && remains.iter().all(|one| one.edge != edge);
-        let mut copies = existing.iter().filter_map(|name| name.split_once('.'));
-        let of_edge = copies.find(|(edge, _)| tenant.edges().contains(edge) && is_unknown(edge));
-        if let Some((edge, topic)) = of_edge.filter(|_| has_users && !is_adopted) {
+        let is_of_edge = |name: &&str| {
+            name.split_once('.').is_some_and(|(edge, _)| tenant.edges().contains(&edge) && is_unknown(edge))
+        };
+        let copies = Vec::from_iter(existing.iter().map(String::as_str).filter(is_of_edge));
+        if !copies.is_empty() && has_users && !is_adopted {
             return Err(Cause::Conflict.because(format!(
-                "the edge {edge} has sent the topic {topic}, which the tenant would get; delete it there and {edge}.{topic} \
-                 here, choose another id, or add --adopt to give it to the user"
+                "an edge has sent topics for this id, and may have such a tenant of its own: {}; choose another id, delete them \
+                 there and here, or add --adopt to give them to the user",
+                copies.join(", ")
             )));
         }
         let found = match (existing.first(), at_site) {
