@@ -329,6 +329,29 @@ fn neither_stray_messages_nor_a_restart_hide_the_harm_of_a_change() {
 }
 
 #[test]
+fn a_problem_that_outlasts_a_held_change_does_not_hold_its_correction() {
+    let core = core("").start();
+    let (a, b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    let rules = |filter| format!("select = {{}}\nmqtt.rules = [\"{filter} sensors\", \"# -\"]");
+    let publish = |id: &str| {
+        let sensor = Connect { is_v3: true, id, ..Connect::default() };
+        sensor.try_to(a.port("mqtt")).ok()?.try_publish(&Message::new(QOS1, "raw/1", "x"))
+    };
+    apply(&core, &rules("raw/#"), "--yes").success();
+    apply(&core, &rules("Raw/#"), "--yes --first a --watch 1m --no-wait").success();
+    until("the change is held", || publish("first").is_none() && cli(&core, "edge status a").out.contains("is held"));
+    // The problem names the latest clients, and the core learns of these only after the correction.
+    ["second", "third"].iter().for_each(|id| assert_eq!(publish(id), None));
+    apply(&core, &rules("raw/+"), "--yes --first a --watch 1s --no-wait").success();
+    until("the site has the correction", || try_publish(&a, "raw/2"));
+    await_output(&core, "edge status a", "third");
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    assert!(!cli(&core, "edge status a").out.contains("is held"));
+    assert_eq!(publish("third"), Some(0));
+    until("the correction has spread", || cli(&b, "consume __tidemark_link").out.contains("raw/+"));
+}
+
+#[test]
 fn a_second_rollback_needs_a_version_from_the_history() {
     let core = core("").start();
     let (edge, _own) = (bakery(&core, "a", "--managed"), join(&core, "b", ""));

@@ -41,7 +41,8 @@ pub(super) struct Rollout {
     begun_ms: i64,
     /// The problems that each first site had before.
     known: BTreeMap<String, BTreeSet<String>>,
-    /// Those that an earlier attempt has caused. A correction waits until they have ended.
+    /// Those that an earlier attempt has caused. Their texts can change, so any problem then only delays the correction, and
+    /// only a refusal holds it.
     lingering: BTreeSet<String>,
     /// The site and its problem. It stays until an operator acts, because a refused device may not try again for hours.
     harm: Option<(String, String)>,
@@ -208,7 +209,7 @@ impl Core {
         }
         let works = applied.len() == first.len() && new.is_empty();
         let harm = new.into_iter().find(|(_, problem)| {
-            problem.starts_with(SINCE_CHANGE) || rollout.iter().all(|own| !own.lingering.contains(&outline(problem)))
+            problem.starts_with(SINCE_CHANGE) || rollout.iter().all(|own| own.lingering.is_empty())
         });
         watch.works_since = works.then(|| watch.works_since.unwrap_or_else(Instant::now));
         watch.harmed_since = harm.as_ref().map(|_| watch.harmed_since.unwrap_or_else(Instant::now));
