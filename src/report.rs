@@ -12,7 +12,7 @@ pub(crate) fn report<T>(outcomes: Outcomes<T>, done: impl Fn(&str, &T) -> String
             Ok(value) => output::print_line(&done(&name, &value))?,
             Err(error) => {
                 failed = true;
-                Failure::from(error).report();
+                Failure::from(error).print();
             }
         }
     }

@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 330
     env:
       # Run `tests/deploy/run release` before you change the compiler.
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
     steps:
       - uses: actions/checkout@v4
       - name: Check that the tag names the version

@@ -68,7 +68,7 @@ impl Describe {
                 }
                 Err(failure) => {
                     failed = true;
-                    failure.report();
+                    failure.print();
                 }
             }
         }

@@ -84,9 +84,7 @@ impl Reset {
         if failures.is_empty() {
             return Ok(());
         }
-        failures.into_iter().for_each(|error| {
-            Failure::from(error).report();
-        });
+        failures.into_iter().for_each(|error| Failure::from(error).print());
         Err(Failure::already_reported())
     }
 

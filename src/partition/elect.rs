@@ -88,7 +88,7 @@ impl Elect {
                 Err(error) if is_needless(&error) => print_line(false, "led already")?,
                 Err(error) => {
                     failed = true;
-                    Failure::from(error).report();
+                    Failure::from(error).print();
                 }
             }
         }

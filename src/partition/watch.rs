@@ -39,7 +39,7 @@ pub(crate) async fn begin(admin: &Admin, moves: &[PartitionMove]) -> Result<(), 
     for (_, _, outcome) in admin.alter_partition_reassignments(moves).await? {
         if let Err(error) = outcome {
             failed = true;
-            Failure::from(error).report();
+            Failure::from(error).print();
         }
     }
     if failed { Err(Failure::already_reported()) } else { Ok(()) }

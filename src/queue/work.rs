@@ -1,6 +1,6 @@
 //! `tidemark queue work`.
 
-use std::{convert::Infallible, ffi::OsString, time::Duration};
+use std::{ffi::OsString, time::Duration};
 
 use clap::Args;
 use futures_util::FutureExt;
@@ -185,7 +185,7 @@ async fn next(queue: &Queue, stops: &mut Stops) -> Result<Option<(Receipt, Queue
 }
 
 /// Keeps the lock for as long as the job runs.
-async fn renew(queue: &Queue, receipt: Receipt, locked_until: Instant) -> Infallible {
+async fn renew(queue: &Queue, receipt: Receipt, locked_until: Instant) -> ! {
     let mut pause = locked_until.saturating_duration_since(Instant::now()) / 3;
     let cause = loop {
         sleep(pause).await;

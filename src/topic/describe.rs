@@ -71,7 +71,7 @@ impl Describe {
                 }
                 Err(failure) => {
                     failed = true;
-                    failure.report();
+                    failure.print();
                 }
             }
         }

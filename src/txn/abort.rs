@@ -109,7 +109,7 @@ impl Abort {
             };
             if let Err(error) = ended {
                 succeeded = false;
-                Failure::from(error).report();
+                Failure::from(error).print();
             }
         }
         out.flush()?;
@@ -143,7 +143,7 @@ impl Abort {
                     Ok(()) => done = true,
                     Err(error) => {
                         succeeded = false;
-                        Failure::from(error).report();
+                        Failure::from(error).print();
                     }
                 }
             }

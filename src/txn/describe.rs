@@ -45,7 +45,7 @@ impl Describe {
                 Ok(transaction) => print(&mut out, &transaction)?,
                 Err(error) => {
                     failed = true;
-                    Failure::from(error).report();
+                    Failure::from(error).print();
                 }
             }
         }

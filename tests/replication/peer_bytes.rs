@@ -119,9 +119,7 @@ pub fn batch(epoch: i32) -> Vec<u8> {
 
 /// The three voters that a segment's membership frame names.
 pub fn voters_in(segment: &[u8]) -> Vec<u64> {
-    let ids = |bytes: &[u8]| -> Vec<u64> {
-        bytes.chunks_exact(8).map(|id| u64::from_be_bytes(id.try_into().expect("8 bytes"))).collect()
-    };
+    let ids = |bytes: &[u8]| -> Vec<u64> { bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect() };
     let found = segment.windows(28).filter(|window| window[..4] == [1, 1, 0, 3]).map(|window| ids(&window[4..]));
     let brokers = |ids: &Vec<u64>| ids.iter().map(|id| id >> 32).eq(1..=3);
     found.into_iter().find(brokers).expect("a frame that names the voters")

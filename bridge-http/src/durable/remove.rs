@@ -66,7 +66,7 @@ async fn delete_topic_if_unused(bridge: &Bridge, topic: &str) -> Result<Option<S
 pub(super) fn sweep_if_due(bridge: &Bridge) {
     let now_ms = bridge.now_ms();
     let due = |swept_ms: i64| ((now_ms - swept_ms).abs() >= SWEEP_INTERVAL_MS).then_some(now_ms);
-    if bridge.states.get::<StreamCache>().swept_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
+    if bridge.states.get::<StreamCache>().swept_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
         let bridge = bridge.clone();
         tokio::spawn(async move {
             tokio::select! {

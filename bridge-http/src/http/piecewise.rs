@@ -1,6 +1,6 @@
 //! The body of an endless response. hyper would take half a megabyte of it for a client that does not read.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -23,6 +23,6 @@ pub(crate) fn body(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Body {
     Body::from_stream(stream::unfold((pieces.boxed(), Arc::new(Semaphore::new(1))), async |(mut pieces, turns)| {
         let _turn = turns.clone().acquire_owned().await.ok()?;
         let piece = Bytes::from_owner(Unsent { bytes: pieces.next().await?, _turn });
-        Some((Ok::<_, Infallible>(piece), (pieces, turns)))
+        Some((Ok::<_, !>(piece), (pieces, turns)))
     }))
 }

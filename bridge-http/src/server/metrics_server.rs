@@ -1,6 +1,6 @@
 //! Serves `/metrics` without a bridge: for a standalone mirror, and together with the probes while a broker starts.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Json,
@@ -79,7 +79,7 @@ async fn serve(
                 (&Method::GET | &Method::HEAD, path) => other(path),
                 _ => other(""),
             };
-            std::future::ready(Ok::<_, Infallible>(response))
+            std::future::ready(Ok::<_, !>(response))
         });
         connections.spawn(timeout(CONNECTION_TIMEOUT, async move {
             let stream: Box<dyn ByteStream> = match tls {

@@ -261,7 +261,7 @@ async fn response(
     exchange: &Arc<Exchange>,
     source: &Arc<Source>,
     request: Request<Incoming>,
-) -> Result<Response<ResponseBody>, std::convert::Infallible> {
+) -> Result<Response<ResponseBody>, !> {
     let method = request.method().clone();
     let kept = keep_alive::is_wanted(&request);
     let mut response = match exchange.refusal() {

@@ -12,12 +12,11 @@ const MIX: u32 = 0x5bd1_e995;
 /// MurmurHash2, 32 bits, with Kafka's seed.
 fn murmur2(bytes: &[u8]) -> i32 {
     let mut hash = SEED ^ bytes.len() as u32;
-    let mut words = bytes.chunks_exact(4);
-    for word in &mut words {
-        let word = word.iter().rev().fold(0_u32, |word, byte| word << 8 | u32::from(*byte)).wrapping_mul(MIX);
+    let (words, rest) = bytes.as_chunks();
+    for word in words {
+        let word = u32::from_le_bytes(*word).wrapping_mul(MIX);
         hash = hash.wrapping_mul(MIX) ^ (word ^ word >> 24).wrapping_mul(MIX);
     }
-    let rest = words.remainder();
     if !rest.is_empty() {
         hash = (hash ^ rest.iter().rev().fold(0_u32, |word, byte| word << 8 | u32::from(*byte))).wrapping_mul(MIX);
     }

@@ -141,9 +141,10 @@ impl Peek {
         self.limited.clear();
         while let Some(Seen { leader, id: (topic_id, partition), records }) = self.advance(count).await? {
             count = RECORDS_MAX.min(4 * count);
-            let wanted = records
-                .into_iter()
-                .filter_map(|(record, attempt)| Some(record.offset).filter(|_| is_wanted(partition, record, attempt)));
+            let wanted = records.into_iter().filter_map(|(record, attempt)| {
+                let offset = record.offset;
+                is_wanted(partition, record, attempt).then_some(offset)
+            });
             let offsets: Vec<_> = wanted.take(RECORDS_MAX).collect();
             let Some(last) = offsets.last() else { continue };
             let leaders = vec![(leader, TopicPartitions { topic_id, partitions: vec![partition] })];

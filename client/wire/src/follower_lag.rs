@@ -35,11 +35,11 @@ pub fn encode(lags: &[FollowerLag]) -> Vec<u8> {
 /// Decodes the field and ignores an incomplete last entry.
 pub fn decode(bytes: &[u8]) -> Vec<FollowerLag> {
     let known = |number: i64| (number >= 0).then_some(number);
-    let one = |entry| {
+    let one = |entry: &[u8; ENTRY_LEN]| {
         let mut entry = FieldReader::new(entry);
         Some(FollowerLag { broker: entry.int()?, records: known(entry.long()?), caught_up_ms: known(entry.long()?) })
     };
-    bytes.chunks_exact(ENTRY_LEN).filter_map(one).collect()
+    bytes.as_chunks().0.iter().filter_map(one).collect()
 }
 
 #[cfg(test)]

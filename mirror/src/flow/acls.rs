@@ -1,7 +1,7 @@
 //! Copies the ACLs of the mirrored topics by MirrorMaker 2's rules: nobody gains the permission to write to a copy, and
 //! no ACL of the target is deleted.
 
-use std::{collections::BTreeSet, convert::Infallible, future::pending};
+use std::{collections::BTreeSet, future::pending};
 
 use tidemark_client::{
     Admin, ClientError,
@@ -15,8 +15,8 @@ use crate::{Selection, lookup::has_code, relay::session::Session};
 /// The cluster has no authorizer.
 const SECURITY_DISABLED: i16 = 54;
 
-pub(super) async fn run(session: &Session<'_>) -> Infallible {
-    let Some(interval) = session.config.acls_interval else { return pending().await };
+pub(super) async fn run(session: &Session<'_>) -> ! {
+    let Some(interval) = session.config.acls_interval else { pending::<!>().await };
     let mut schedule = Schedule::new("copy ACLs (sync.topic.acls.enabled)", interval, &session.config.target);
     loop {
         let result = match missing(&session.source.admin, &session.target.admin, &session.config.selection).await {

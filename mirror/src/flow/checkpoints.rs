@@ -1,7 +1,7 @@
 //! Translates the committed offsets of the source's consumer groups. The results are written as MirrorMaker 2's
 //! checkpoints, and committed for the groups that have no members at the target.
 
-use std::{collections::HashMap, convert::Infallible, future::pending, time::Duration};
+use std::{collections::HashMap, future::pending, time::Duration};
 
 use tidemark_client::{ClientError, KafkaError, Producer};
 use tokio::time::{Instant, sleep};
@@ -25,10 +25,10 @@ struct Translator<'a> {
     latest: HashMap<String, HashMap<PartitionKey, Checkpoint>>,
 }
 
-pub(super) async fn run(session: &Session<'_>) -> Infallible {
-    let Some(config) = &session.config.groups else { return pending().await };
+pub(super) async fn run(session: &Session<'_>) -> ! {
+    let Some(config) = &session.config.groups else { pending::<!>().await };
     let Some(interval) = config.checkpoint_interval.into_iter().chain(config.sync_interval).min() else {
-        return pending().await;
+        pending::<!>().await
     };
     let mut schedule = Schedule::new("translate consumer group offsets", interval, &session.config.target);
     let mut translator = loop {

@@ -1,6 +1,6 @@
 //! Writes heartbeats into the topic `heartbeats` of a cluster. Flows copy that topic, which shows that they work.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tidemark_client::Producer;
 use tokio::time::sleep;
@@ -21,7 +21,7 @@ pub(crate) struct HeartbeatConfig {
     pub interval: Duration,
 }
 
-pub(crate) async fn run(config: &HeartbeatConfig) -> Infallible {
+pub(crate) async fn run(config: &HeartbeatConfig) -> ! {
     let mut schedule = Schedule::new("write heartbeats (emit.heartbeats.enabled)", config.interval, &config.target);
     let mut producer = None;
     loop {

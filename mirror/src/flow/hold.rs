@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
-    convert::Infallible,
     time::Duration,
 };
 
@@ -17,10 +16,10 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// A topic's setting is read again after this many rounds.
 const ROUNDS_PER_CHECK: usize = 15;
 
-pub(super) async fn run(session: &Session<'_>) -> Infallible {
+pub(super) async fn run(session: &Session<'_>) -> ! {
     let source = &session.source.admin;
     if let Err(ClientError::UnsupportedVersion { .. }) = source.describe_mirrors(&["?"]).await {
-        return std::future::pending().await;
+        std::future::pending::<!>().await
     }
     let mut schedule = Schedule::new("find out which topics hold records", INTERVAL, &session.config.target);
     let (mut holds, mut is_held) = (Holds::default(), BTreeMap::new());

@@ -1,7 +1,7 @@
 //! Keeps the lag of a flow true while its partitions are not fetched: the queues are full, a fetch takes long, or the
 //! target is unreachable.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tidemark_client::admin::OffsetSpec;
 use tokio::time::{Instant, sleep};
@@ -15,7 +15,7 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Asks the source for the end offsets that no recent fetch has brought. The fetcher reports the errors of the source.
-pub(super) async fn run(session: &Session<'_>) -> Infallible {
+pub(super) async fn run(session: &Session<'_>) -> ! {
     let mut pause = INTERVAL;
     loop {
         sleep(pause).await;

@@ -3,7 +3,7 @@
 //! Exact mode takes a topic if the target is a Tidemark and the topic is new there, has never had a record, or was
 //! created by that mode. Relay mode takes the others, and it starts only when there is such a topic.
 
-use std::{collections::HashSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use futures_util::{
     FutureExt, TryFutureExt,
@@ -187,7 +187,7 @@ impl Router {
     }
 
     /// Assigns new topics to a mode at every refresh.
-    async fn run(&self) -> Result<Infallible, FlowError> {
+    async fn run(&self) -> Result<!, FlowError> {
         let mut failures = 0_u32;
         loop {
             let Err(error) = self.follow(&mut failures).await;
@@ -207,7 +207,7 @@ impl Router {
         }
     }
 
-    async fn follow(&self, failures: &mut u32) -> Result<Infallible, FlowError> {
+    async fn follow(&self, failures: &mut u32) -> Result<!, FlowError> {
         let (source, target) = (connect("source", &self.source).await?, connect("target", &self.target).await?.admin());
         let clusters =
             (source.admin().describe_cluster().await?.cluster_id, target.describe_cluster().await?.cluster_id);

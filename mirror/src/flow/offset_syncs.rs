@@ -1,7 +1,7 @@
 //! Writes pairs of source and target offsets to MirrorMaker 2's offset-syncs topic. After a restart they translate the
 //! offsets of consumer groups that are behind the mirror.
 
-use std::{collections::HashMap, convert::Infallible, future::pending, time::Duration};
+use std::{collections::HashMap, future::pending, time::Duration};
 
 use tidemark_client::Producer;
 use tokio::time::sleep;
@@ -23,9 +23,9 @@ impl<'a> OffsetSyncWriter<'a> {
         Self { session, producer: None, written: HashMap::new() }
     }
 
-    pub async fn run(&mut self) -> Infallible {
+    pub async fn run(&mut self) -> ! {
         if self.session.config.offset_syncs.is_none() {
-            return pending().await;
+            pending::<!>().await
         }
         let mut schedule =
             Schedule::new("write offset syncs (offset-syncs.topic.location)", INTERVAL, &self.session.config.target);

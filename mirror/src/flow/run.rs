@@ -46,7 +46,7 @@ pub(crate) async fn until_shutdown(
 
 /// Applies the limit that `mirror limit` stores at the target. It never returns, and the flow logs connection errors.
 pub(crate) async fn follow_stored_limit(source: &ClientConfig, target: &ClientConfig, bandwidth: &Bandwidth) {
-    for failures in 1.. {
+    for failures in 1..=u32::MAX {
         let connected = async {
             let cluster = connect("source", source).await?.admin().describe_cluster().await?;
             Ok::<_, FlowError>((connect("target", target).await?, cluster.cluster_id))

@@ -1,6 +1,6 @@
 //! Keeps the settings of the copies equal to those of their source topics.
 
-use std::{collections::HashMap, convert::Infallible, future::pending, time::Duration};
+use std::{collections::HashMap, future::pending, time::Duration};
 
 use tidemark_client::{
     ClientError,
@@ -132,8 +132,8 @@ pub(super) async fn create_with_accepted(
     target.create(topic, replicas, false).await
 }
 
-pub(super) async fn run(session: &Session<'_>) -> Infallible {
-    let Some(interval) = session.config.settings_interval else { return pending().await };
+pub(super) async fn run(session: &Session<'_>) -> ! {
+    let Some(interval) = session.config.settings_interval else { pending::<!>().await };
     let mut schedule = Schedule::new("copy topic settings", interval, &session.config.target);
     let mut followed = HashMap::new();
     loop {

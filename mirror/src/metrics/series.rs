@@ -11,7 +11,7 @@ use crate::health::HealthSlots;
 /// Partitions and checkpoints beyond this number are mirrored without metrics.
 const SERIES_MAX: usize = 50_000;
 
-/// Label names with their escaped values: source, target, topic, partition and, for checkpoints, group.
+/// Label names with their values: source, target, topic, partition and, for checkpoints, group.
 pub(super) type Labels = Vec<(&'static str, String)>;
 
 /// All metrics of a mirror process. Clones share the values.
@@ -128,7 +128,6 @@ fn series<T: Default>(all: &mut BTreeMap<Labels, T>, labels: Labels) -> Option<&
     if all.len() < SERIES_MAX { Some(all.entry(labels).or_default()) } else { all.get_mut(&labels) }
 }
 
-/// Escapes the value, because prometheus-client writes it verbatim and a group id may contain any character.
 fn label(name: &'static str, value: &str) -> (&'static str, String) {
-    (name, value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
+    (name, value.to_owned())
 }

@@ -1,7 +1,7 @@
 //! Reads committed batches from the source into the partitions' queues. The client's reader follows the leaders and
 //! reports what cannot be read; this module steers it by the table, and `intake` applies its events.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tidemark_client::{BatchEvent, BatchReader, FetchLimits, Fetched, Isolation, Position};
 use tokio::time::{Instant, sleep};
@@ -15,7 +15,7 @@ const LIMITED_BYTES_MIN: u64 = 64 << 10;
 const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until it is dropped. An error affects only its partition.
-pub(crate) async fn run(session: &Session<'_>) -> Infallible {
+pub(crate) async fn run(session: &Session<'_>) -> ! {
     let mut reader = BatchReader::new(session.source.consumer.clone(), FetchLimits::default());
     let (mut size, mut losses) = (FetchSize::default(), 0);
     let mut filter = session.config.filter.as_ref().map(|filter| filter.open(&session.source.consumer));

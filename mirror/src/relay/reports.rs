@@ -1,6 +1,6 @@
 //! The reports of a flow about its copies, and the sign of life while a write takes long.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::{Instant, sleep_until};
 
@@ -58,7 +58,7 @@ impl Reporter {
 
     /// Writes the lease and the reports outside the transaction, which cannot be committed while its records are on
     /// their way. A process on standby would otherwise take over, and `status` would show the flow as silent.
-    pub async fn keep_alive(&mut self, session: &Session<'_>) -> Infallible {
+    pub async fn keep_alive(&mut self, session: &Session<'_>) -> ! {
         sleep_until(self.lease_due.max(Instant::now() + session.config.takeover / 8)).await;
         loop {
             self.renew_lease(session);

@@ -76,10 +76,15 @@ impl Failure {
 
     /// Prints the failure to stderr and returns its exit code.
     pub fn report(&self) -> ExitCode {
+        self.print();
+        ExitCode::from(self.code)
+    }
+
+    /// Prints the failure of one part of a command that goes on with its other parts.
+    pub fn print(&self) {
         if !self.quiet {
             let _ = writeln!(io::stderr(), "{self}");
         }
-        ExitCode::from(self.code)
     }
 }
 

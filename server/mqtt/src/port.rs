@@ -118,7 +118,7 @@ async fn disconnect_all(broker: &Broker, within: Duration) {
 }
 
 /// Treats each change of the rules as a restart, so that no connection sees two lists of them.
-async fn follow_rules(broker: &Broker) -> Option<std::convert::Infallible> {
+async fn follow_rules(broker: &Broker) -> Option<!> {
     let mut changes = broker.services.options.rule_changes.clone()?;
     loop {
         changes.changed().await.ok()?;

@@ -350,7 +350,7 @@ async fn a_peer_that_does_not_read_holds_up_no_shutdown() {
     let stream = fixture.connect().await;
     let (reading, mut writing) = tokio::io::split(stream);
     let full = async {
-        for id in 0.. {
+        for id in 0..i32::MAX {
             writing.write_all(&long_request(id, 100 << 10)).await.unwrap();
         }
     };

@@ -33,7 +33,7 @@ fn fetch(
     while let Some(header) = BatchHeader::parse(&rest).ok().filter(|header| header.size_in_bytes() <= rest.len()) {
         let has_begun =
             |(producer, first): &(i64, i64)| *producer == header.producer_id && *first <= header.base_offset;
-        let bytes = Some(rest.split_to(header.size_in_bytes())).filter(|_| !header.is_control());
+        let bytes = (!header.is_control()).then_some(rest.split_to(header.size_in_bytes()));
         seen.push((header.base_offset, header.partition_leader_epoch, bytes, aborted.iter().any(has_begun)));
         aborted.retain(|one| !(header.is_control() && has_begun(one)));
     }

@@ -85,7 +85,8 @@ impl Story {
         for id in world.ids() {
             world.kill(id);
         }
-        let file = File { life_ms: Some(one_of(&random, &LIVES)).filter(|_| !random.one_in(5)), tiers: has_store };
+        let life_ms = one_of(&random, &LIVES);
+        let file = File { life_ms: (!random.one_in(5)).then_some(life_ms), tiers: has_store };
         let cluster = Cluster::found(&mut world, Vec::from_iter(1..=one_of(&random, &[1, 3, 3])), file, has_store);
         let book = Book { of_files: file.life_ms, ..Book::default() };
         Self { world, errands, random, cluster, book, backup: None, folder, counts: BTreeMap::new() }
@@ -147,7 +148,7 @@ impl Story {
         *self.counts.entry(format!("{step:?}")).or_default() += 1;
         let topic = one_of(&self.random, &TOPICS);
         let life_ms = one_of(&self.random, &LIVES);
-        let choice = Some(life_ms).filter(|_| !self.random.one_in(4));
+        let choice = (!self.random.one_in(4)).then_some(life_ms);
         match step {
             Step::Write => TOPICS.into_iter().for_each(|topic| self.write_history(topic)),
             Step::ChooseForTopic => self.choose(Some(topic), choice),

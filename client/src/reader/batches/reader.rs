@@ -222,7 +222,7 @@ impl BatchReader {
         while let Some(Ready { key, request, event, position, is_last }) = self.ready.pop_front() {
             let Some(at) = self.awaiting(&key, request) else { continue };
             let slot = &mut self.slots[at];
-            (slot.position, slot.request) = (position, Some(request).filter(|_| !is_last));
+            (slot.position, slot.request) = (position, (!is_last).then_some(request));
             let Some(event) = event else { continue };
             if matches!(&event, BatchEvent::Batches(fetched) if !fetched.is_empty()) {
                 self.counter += 1;

@@ -195,7 +195,7 @@ impl BatchReader {
                     if is_temporary(&error) {
                         self.client.cluster().invalidate(&key.0);
                     }
-                    slot.failures = Some((failures + 1, since)).filter(|_| !is_reported);
+                    slot.failures = (!is_reported).then_some((failures + 1, since));
                     if !is_reported {
                         tracing::debug!(%error, failures, "a fetch failed; retrying");
                         if let Some(observer) = self.client.cluster().retry_observer.get() {

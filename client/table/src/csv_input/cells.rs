@@ -93,7 +93,7 @@ pub(super) fn decimal_mark(layout: &Layout, columns: &[usize], options: &CsvOpti
     let (mut point, mut comma, mut either) = (None, None, None);
     for column in columns {
         let cells = layout.sample.iter().map(|row| row.cell(*column)).filter(|cell| !is_missing(cell));
-        let read: Vec<_> = cells.map(|cell| (cell, [b'.', b','].map(|mark| Number::parse(cell, mark)))).collect();
+        let read: Vec<_> = cells.map(|cell| (cell, b".,".map(|mark| Number::parse(cell, mark)))).collect();
         if 2 * read.iter().filter(|(_, numbers)| numbers.iter().any(Option::is_some)).count() < read.len() {
             continue;
         }
@@ -158,7 +158,7 @@ impl CellKind {
         let number = match mark {
             _ if matches!(self, Self::Text | Self::Boolean) => None,
             Some(mark) => Number::parse(cell, mark),
-            None => match [b'.', b','].map(|mark| Number::parse(cell, mark)) {
+            None => match b".,".map(|mark| Number::parse(cell, mark)) {
                 [Some(_), Some(_)] if cell.contains(['.', ',']) => None,
                 [point, comma] => point.or(comma),
             },

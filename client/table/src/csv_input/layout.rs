@@ -13,7 +13,7 @@ use super::{
     rows::{Row, Rows},
 };
 
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// The most lines above the data that are recognised if they come again.
 const PREAMBLE_MAX: usize = 20;

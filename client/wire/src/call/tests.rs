@@ -63,7 +63,7 @@ fn responses_about_the_cluster_match_their_shapes() {
             .with_replica_nodes(vec![BrokerId(1), BrokerId(2)])
             .with_isr_nodes(vec![BrokerId(1)]);
         let topic = MetadataResponseTopic::default().with_name(Some(topic())).with_partitions(vec![partition; 2]);
-        let rack = Some(name("r")).filter(|_| version >= 1);
+        let rack = (version >= 1).then(|| name("r"));
         let broker = MetadataResponseBroker::default().with_host(name("host")).with_port(1).with_rack(rack);
         MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic])
     });
@@ -307,7 +307,7 @@ fn responses_to_members_of_groups_match_their_shapes() {
     use join_group_response::JoinGroupResponseMember;
     holds::<JoinGroupRequest>(|version| {
         let member = JoinGroupResponseMember::default().with_member_id(name("m")).with_metadata(vec![1, 2].into());
-        let instance = Some(name("i")).filter(|_| version >= 5);
+        let instance = (version >= 5).then(|| name("i"));
         let response = JoinGroupResponse::default()
             .with_generation_id(3)
             .with_protocol_name(Some(name("range")))

@@ -1,7 +1,6 @@
 //! The link of one edge after its admission: the notices, the reports, and the streams that the edge opens.
 
 use std::{
-    convert::Infallible,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
     sync::{
         Arc,
@@ -240,7 +239,7 @@ impl Core {
         }
     }
 
-    async fn send_notices(&self, session: &Session, mut writer: WriteHalf<Wire>) -> Result<Infallible> {
+    async fn send_notices(&self, session: &Session, mut writer: WriteHalf<Wire>) -> Result<!> {
         let mut ping = session.ping.subscribe();
         let mut sent = Notice::default();
         let silence_max = Duration::from_millis(session.presence.lock().hello.timeout_ms);
@@ -262,7 +261,7 @@ impl Core {
         }
     }
 
-    async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<Infallible> {
+    async fn read_reports(&self, session: &Session, mut reader: ReadHalf<Wire>) -> Result<!> {
         loop {
             let Report { mut health, next_pin, pong, settings, refusals, links, now_ms: their_ms } =
                 receive(&mut reader, SMALL_BYTES_MAX).await?;
@@ -296,7 +295,7 @@ impl Core {
         }
     }
 
-    async fn serve_streams(self: &Arc<Self>, session: &Arc<Session>) -> Result<Infallible> {
+    async fn serve_streams(self: &Arc<Self>, session: &Arc<Session>) -> Result<!> {
         loop {
             let (wire, core, session) = (session.mux.accept().await?, self.clone(), session.clone());
             self.site.spawn(async move {

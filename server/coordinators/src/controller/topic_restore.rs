@@ -96,7 +96,7 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, ControllerError> {
         let RestoreTopicRequest { name, restore_id, source_id, .. } = request;
         let backup = Backup::decode(*restore_id, &request.metadata)?;
-        let backup = Some(&backup.image).filter(|_| !request.metadata.is_empty());
+        let backup = (!request.metadata.is_empty()).then_some(&backup.image);
         let gone = || PolicyViolation("The time in which the topic could be restored is over.".into());
         let source = backup.unwrap_or(image).restorable(*source_id).ok_or_else(gone)?;
         if is_state(name) || is_state(&source.name) {

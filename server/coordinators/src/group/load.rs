@@ -35,7 +35,7 @@ impl LoadState {
             }
             return Ok(());
         }
-        let producer_id = Some(batch.producer_id).filter(|_| batch.attributes.is_transactional());
+        let producer_id = batch.attributes.is_transactional().then_some(batch.producer_id);
         self.take_record(producer_id, record.key.unwrap_or_default(), record.value)
     }
 

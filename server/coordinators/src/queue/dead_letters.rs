@@ -1,7 +1,7 @@
 //! Writes dead letters (KIP-1191). A letter is stored in the state first, then appended, and only then forgotten. It is
 //! retried without end, and counts against the limit of locks meanwhile.
 
-use std::{convert::Infallible, ops::Range};
+use std::ops::Range;
 
 use bytes::Bytes;
 use tidemark_record::{BatchBuilder, BatchDecoder, BatchHeader, Compression, Records};
@@ -38,7 +38,7 @@ struct Unwritten {
 type OpenBatch = Option<(Range<i64>, BatchHeader, Option<BatchDecoder>)>;
 
 impl SharePartition {
-    pub(super) async fn write_dead_letters(&self) -> Result<Infallible, QueueError> {
+    pub(super) async fn write_dead_letters(&self) -> Result<!, QueueError> {
         let (mut failures, group, topic, partition) = (0, &self.group_id, &self.topic, self.id().1);
         loop {
             self.wakes_letters.notified().await;

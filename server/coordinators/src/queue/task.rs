@@ -1,6 +1,6 @@
 //! The task of a share partition. After the load it stores changes, runs the timers and writes dead letters.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tidemark_wire::queue::{CHECK, QueueCounts, QueueState, STORE};
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ pub(super) fn pause(failures: &mut u32) -> Duration {
 
 impl SharePartition {
     /// Runs until this broker loses the partition or its state.
-    pub(super) async fn run(&self, start: Option<OffsetSpec>) -> Result<Infallible, QueueError> {
+    pub(super) async fn run(&self, start: Option<OffsetSpec>) -> Result<!, QueueError> {
         let owner = Box::pin(self.load(start)).await?;
         let counts = self.guarded.lock().states.counts.clone();
         self.tell_need();
@@ -35,7 +35,7 @@ impl SharePartition {
     }
 
     /// Keeps one request in flight. All changes that arrive meanwhile share the next.
-    async fn store_changes(&self, owner: i64, mut counted: QueueCounts) -> Result<Infallible, QueueError> {
+    async fn store_changes(&self, owner: i64, mut counted: QueueCounts) -> Result<!, QueueError> {
         let mut failures = 0;
         loop {
             let done = *self.progress.borrow();
@@ -76,7 +76,7 @@ impl SharePartition {
     }
 
     /// Watches the clock and the log. Each look at the states wakes a fetch if there are records for it.
-    async fn run_timer(&self) -> Result<Infallible, QueueError> {
+    async fn run_timer(&self) -> Result<!, QueueError> {
         loop {
             if self.queues.groups.share_settings(&self.group_id).age_max_ms.is_some() {
                 Box::pin(self.pass_undeliverable()).await;

@@ -22,8 +22,7 @@ impl Read {
             config = self.before_last_matches(config, count).await?;
         }
         let mut reader = TopicReader::open(client.clone(), topic, config.clone()).await?;
-        let offsets =
-            Some(reader.offsets_left()).filter(|_| !config.follows && !is_filtered && !self.query.changes_rows());
+        let offsets = (!config.follows && !is_filtered && !self.query.changes_rows()).then(|| reader.offsets_left());
         if let Some(total) = offsets.into_iter().chain(self.request.max).min() {
             sink.put(Item::Total(total)).await?;
         }

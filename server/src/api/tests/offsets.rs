@@ -190,7 +190,7 @@ async fn describe_log_dirs_reports_partition_sizes() {
         for topic in &result.topics {
             for partition in &topic.partitions {
                 assert!(partition.partition_size >= 0 && !partition.is_future_key);
-                seen.push(format!("{}-{}", &*topic.name, partition.partition_index));
+                seen.push(format!("{}-{}", *topic.name, partition.partition_index));
             }
         }
         seen

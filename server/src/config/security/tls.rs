@@ -23,7 +23,7 @@ pub(super) fn acceptor(scope: &Scope<'_>, has_sasl: bool) -> Result<TlsAcceptor,
     let client_auth = if has_sasl { client_auth(&scope.prefixed_only()) } else { client_auth(scope) }?;
     Ok(TlsAcceptor {
         context: context((scope, scope), client_auth, versions(scope)?)?,
-        rules: mapping_rules(Some(scope).filter(|_| !has_sasl))?,
+        rules: mapping_rules((!has_sasl).then_some(scope))?,
     })
 }
 
@@ -40,7 +40,7 @@ pub(super) fn http_acceptor(scope: &Scope<'_>, asking: &[Scope<'_>]) -> Result<T
     let maps_itself = has_truststore(&own) || own.get(MAPPING_RULES).is_some();
     Ok(TlsAcceptor {
         context: context((scope, trusted), client_auth, versions(scope)?)?,
-        rules: mapping_rules(Some(scope).filter(|_| maps_itself))?,
+        rules: mapping_rules(maps_itself.then_some(scope))?,
     })
 }
 

@@ -152,7 +152,7 @@ fn read_not_leader(response: &[u8]) -> Option<(i32, Endpoint)> {
     let (host, port) = address.rsplit_once(':')?;
     let fits = !host.is_empty() && host.len() <= HOST_BYTES_MAX;
     let endpoint = Endpoint { host: host.to_owned(), port: port.parse().ok()? };
-    Some((id.parse().ok()?, endpoint)).filter(|_| fits)
+    fits.then_some((id.parse().ok()?, endpoint))
 }
 
 /// Records the sender's address, and admits it if this broker leads the metadata log.

@@ -221,7 +221,7 @@ impl SegmentIndex {
             let rows = SCAN_ROWS.min(self.flushed - start);
             let piece = &mut bytes[..rows * ROW_LEN];
             cached::read_exact(&self.file(disk, path)?, piece, (start * ROW_LEN) as u64)?;
-            for row in piece.chunks_exact(ROW_LEN) {
+            for row in piece.as_chunks::<ROW_LEN>().0 {
                 let row = Row::decode(row).ok_or(BadIndex::Damaged)?;
                 frames.extend(row.is_of_internal_frame().then_some((row.position, row.internal_len)));
             }

@@ -443,7 +443,7 @@ fn bad_derived_files_are_rebuilt() {
             }
         }
         let (log, _) =
-            Log::open(Arc::new(disk.clone()), Path::new(DIR), identity(), config(), Extent::Checkpoint(&end)).unwrap();
+            Log::open(Arc::new(disk), Path::new(DIR), identity(), config(), Extent::Checkpoint(&end)).unwrap();
         assert_eq!((log.producers(), log.leader_epochs()), (producers, epochs.as_slice()), "{victim}");
         assert_eq!(read_batches(&log, 0, i64::MAX).len(), 30, "{victim}");
         assert_eq!(log.offset_for_timestamp(3, i64::MAX).unwrap().unwrap().offset, 3);

@@ -54,8 +54,8 @@ impl AbortedTransaction {
         let mut out = [0; ENTRY_LEN];
         out[..2].copy_from_slice(&VERSION.to_be_bytes());
         let fields = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
-        for (place, field) in out[2..].chunks_exact_mut(8).zip(fields) {
-            place.copy_from_slice(&field.to_be_bytes());
+        for (place, field) in out[2..].as_chunks_mut().0.iter_mut().zip(fields) {
+            *place = field.to_be_bytes();
         }
         out
     }
@@ -63,7 +63,7 @@ impl AbortedTransaction {
     /// Decodes an entry. Returns `None` if it is invalid.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk()?;
-        let mut fields = rest.chunks_exact(8).map(|field| i64::from_be_bytes(field.try_into().unwrap_or_default()));
+        let mut fields = rest.as_chunks().0.iter().copied().map(i64::from_be_bytes);
         let mut next = || fields.next();
         let (producer_id, first_offset, last_offset, last_stable_offset) = (next()?, next()?, next()?, next()?);
         let good = i16::from_be_bytes(*version) == VERSION
@@ -142,7 +142,7 @@ impl TxnIndex {
             let mut next = self.saved_before(&file, path, from)?;
             while next < self.saved {
                 let (piece, count) = self.read_piece(&file, path, next)?;
-                for entry in piece[..count * ENTRY_LEN].chunks_exact(ENTRY_LEN) {
+                for entry in piece[..count * ENTRY_LEN].as_chunks::<ENTRY_LEN>().0 {
                     let aborted = AbortedTransaction::decode(entry).ok_or_else(|| damaged(path))?;
                     if take(aborted, (from, upper), out) {
                         return Ok(true);
@@ -163,7 +163,7 @@ impl TxnIndex {
         let (mut next, mut last_offset) = (0, markers.start - 1);
         while next < self.saved {
             let (piece, count) = self.read_piece(&file, path, next)?;
-            for entry in piece[..count * ENTRY_LEN].chunks_exact(ENTRY_LEN) {
+            for entry in piece[..count * ENTRY_LEN].as_chunks::<ENTRY_LEN>().0 {
                 match AbortedTransaction::decode(entry) {
                     Some(aborted) if aborted.last_offset > last_offset => last_offset = aborted.last_offset,
                     _ => return Ok(false),

@@ -57,7 +57,7 @@ impl Registry {
     }
 
     fn add(&self, name: &'static str, help: &'static str, labels: &[(&str, &str)], metric: Metric) -> Metric {
-        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), escaped(value))).collect();
+        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let mut families = self.0.lock();
         let family =
             families.entry(name).or_insert(Family { help, kind: metric.metric_type(), series: BTreeMap::new() });
@@ -128,11 +128,6 @@ impl Collector for Registry {
         }
         Ok(())
     }
-}
-
-/// Escapes a label value, which `prometheus-client` leaves to its caller.
-fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 #[cfg(test)]

@@ -90,7 +90,7 @@ impl Partition {
     pub async fn delete_early(&self, bytes: u64, end: i64) -> Option<std::ops::Range<i64>> {
         let end = end.min(self.last_stable_offset()).min(self.first_offset_kept_from_full_disk().await);
         let start = self.replica.with_log(|log| log.start_that_frees(bytes, end)).ok()??;
-        let first = Some(self.log_start_offset()).filter(|_| self.role().leads())?;
+        let first = self.role().leads().then(|| self.log_start_offset())?;
         self.delete_before(start).await.then_some(first..start)
     }
 }

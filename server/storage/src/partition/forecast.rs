@@ -73,7 +73,7 @@ impl Partition {
 
     fn growth(&self, bytes_per_second: f64) -> Growth {
         let log = self.settings.load().log;
-        let limit = |value: i64| Some(value as f64).filter(|_| log.deletes && value >= 0);
+        let limit = |value: i64| (log.deletes && value >= 0).then_some(value as f64);
         let by_time = limit(log.retention_ms).map(|ms| bytes_per_second * ms / 1000.0);
         let kept = by_time.into_iter().chain(limit(log.retention_bytes)).fold(f64::INFINITY, f64::min);
         // A segment is deleted only when all of it has expired.

@@ -236,7 +236,7 @@ impl RecordStates {
             rest.start = run.offsets.end;
             run.state =
                 State::Locked { holder: demand.holder.clone(), until_ms: at.now_ms + demand.lock_ms as u64 + 1 };
-            self.put(span, &run.offsets.clone(), Some(run).filter(|_| content == Content::Records));
+            self.put(span, &run.offsets.clone(), (content == Content::Records).then_some(run));
         }
         true
     }

@@ -231,7 +231,7 @@ impl<'a> Sieve<'a> {
         };
         for record in Records::new(&payload, header.records_count).map_while(Result::ok) {
             let Some(named) = (self.plan.order.namer)(&record, offset_of(header, &record)) else { continue };
-            let group = Some(self.group_of(named)).filter(|_| self.bytes.len() >= NAMES_MAX);
+            let group = (self.bytes.len() >= NAMES_MAX).then(|| self.group_of(named));
             let bytes = self.bytes.entry(group.unwrap_or((hash(named.name), named.is_awaited))).or_default();
             *bytes +=
                 RECORD_BYTES + [record.key, record.value].iter().flatten().map(|part| part.len() as u64).sum::<u64>();

@@ -193,7 +193,7 @@ impl Replica {
         let add = |count| (count < LOGS_MAX).then_some(count + 1);
         if !held.bypass.is_checkpointed {
             self.shared.scheduler.request_once();
-        } else if !self.syncing.is_locked() && running.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok() {
+        } else if !self.syncing.is_locked() && running.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok() {
             // A checkpoint that had the lock would make the job wait for all other logs.
             let (waiting, running) = (Mutex::default(), Arc::clone(running));
             let bypass = Bypass { has_job: false, frames: None, bytes: 0, has_moved_start: false, waiting, running };

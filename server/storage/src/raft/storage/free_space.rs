@@ -152,7 +152,7 @@ impl FreeSpace {
     /// Whether `bytes` more may be written. While space is low, it always queries the file system.
     pub(super) fn take(&self, bytes: u64) -> bool {
         let enough = |credit: u64| credit.checked_sub(bytes);
-        (!self.low.load(Relaxed) && self.credit.fetch_update(Relaxed, Relaxed, enough).is_ok()) || self.query(bytes)
+        (!self.low.load(Relaxed) && self.credit.try_update(Relaxed, Relaxed, enough).is_ok()) || self.query(bytes)
     }
 
     /// Asks the file system whether `bytes` more may be written.
