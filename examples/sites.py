@@ -66,7 +66,7 @@ class Site:
         self.process.terminate()
         self.process.wait()
 
-    def replace(self, core: "Site") -> None:
+    def replace(self, core: Site) -> None:
         """Destroys the edge's machine, and starts an empty one with a new token, which is its last flag."""
         self.process.kill()
         self.process.wait()
@@ -79,7 +79,7 @@ class Site:
         print("An empty one has joined, and its readings follow the old ones. The core's overview reports the event.")
         print("After ten replacements in a day, the copy stops, and the overview says how to continue it.")
 
-    def count_copied(self, core: "Site") -> None:
+    def count_copied(self, core: Site) -> None:
         # The core may be stopped, or may not have the topic yet.
         with suppress(OSError):
             self.copied = core.ask(f"streams/{self.name}.sensors/partitions/0")["latest"]

@@ -27,6 +27,15 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-go@v6
+        with: { go-version: "1.27" }
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: "25" }
+      - uses: stCarolas/setup-maven@v5
+        with: { maven-version: 3.10.3 }
+      - uses: actions/setup-node@v6
+        with: { node-version: "26" }
+      - uses: actions/setup-python@v6
       # The tests of deploy/ take Helm and Docker Compose from conda-forge, and the stage `buckets` its servers.
       - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run ${{ matrix.stages }}

@@ -6,6 +6,8 @@
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-ci
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=tests/compat/packages.sh
+. "$root/tests/compat/packages.sh"
 tidemark=${TIDEMARK:-${CARGO_TARGET_DIR:-$root/target}/debug/tidemark}
 kafka_home=${KAFKA_HOME:-$HOME/.cache/apache-kafka}
 kafka_runs= server=

@@ -112,7 +112,7 @@ fn installed_jars(script: &Path) -> PathBuf {
     let output = String::from_utf8_lossy(&installed.stderr);
     assert!(
         installed.status.success(),
-        "Apache Kafka is needed here: install Java 17 and Maven, then run this again\n{output}"
+        "Apache Kafka is needed here: install Java 25 and Maven, then run this again\n{output}"
     );
     let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
     home.unwrap_or_else(|| PathBuf::from(std::env::var_os("HOME").expect("HOME")).join(".cache/apache-kafka"))

@@ -26,9 +26,7 @@ need() { # COMMAND PACKAGE
 }
 
 compile_java() { # FILE…
-  need javac default-jdk-headless
   if [ ! -e "$jars/complete" ]; then
-    need mvn maven
     mvn -q -B -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars" >&2
     touch "$jars/complete"
   fi
@@ -36,8 +34,7 @@ compile_java() { # FILE…
 }
 
 compile_go() { # FOLDER PROGRAM
-  need go golang-go
-  (cd "$1" && GOTOOLCHAIN=auto go build -buildvcs=false -o "$2" .)
+  (cd "$1" && go build -buildvcs=false -o "$2" .)
 }
 
 # Prints the address that a server has reported under a name.

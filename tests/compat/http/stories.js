@@ -1,12 +1,10 @@
 // Uses the bridge with Node's fetch and EventSource, and with kcat on the other side.
 //
-// Usage: node stories.js HTTP KAFKA
+// Usage: node --experimental-eventsource stories.js HTTP KAFKA
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const { on, once } = require('node:events');
 const { createServer } = require('node:http');
-// Node's own implementation, which older versions do not expose.
-const { EventSource } = require('undici');
 
 const [http, kafka] = process.argv.slice(2);
 const streams = `http://${http}/v1/streams`;

@@ -9,9 +9,9 @@ from itertools import islice
 
 import cbor2
 import requests
-from cloudevents import kafka as kafka_binding
-from cloudevents.conversion import to_binary, to_structured
-from cloudevents.http import CloudEvent
+from cloudevents.v1 import kafka as kafka_binding
+from cloudevents.v1.conversion import to_binary, to_structured
+from cloudevents.v1.http import CloudEvent
 from kafka import KafkaConsumer, TopicPartition
 
 BASE, KAFKA = f"http://{sys.argv[1]}/v1", sys.argv[2]

@@ -9,12 +9,8 @@ settings() {
 }
 
 tests() { # HOST:PORT
-  local python=$cache/pytest/bin/python version=3.0.12
-  [ -e "$cache/pytest/.complete-1" ] || {
-    python3 -m venv "$cache/pytest"
-    "$python" -m pip install -q pytest pytest-mock pytest-timeout lz4 python-snappy zstandard setuptools >&2
-    touch "$cache/pytest/.complete-1"
-  }
+  local python=$cache/pytest/bin/python version=3.0.13
+  python_packages "$cache/pytest" pytest pytest-mock pytest-timeout lz4 python-snappy zstandard setuptools
   [ -e "$cache/kafka_python-$version.tar.gz" ] \
     || "$python" -m pip download -q --no-deps --no-binary :all: -d "$cache" "kafka-python==$version" >&2
   tar xzf "$cache/kafka_python-$version.tar.gz" -C "$scratch"

@@ -6,8 +6,8 @@
   <version>1</version>
   <dependencies>
     <dependency><groupId>org.fusesource.joram-jms-tests</groupId><artifactId>joram-jms-tests</artifactId><version>1.0</version></dependency>
-    <dependency><groupId>org.apache.qpid</groupId><artifactId>qpid-jms-client</artifactId><version>1.13.0</version></dependency>
+    <dependency><groupId>org.apache.qpid</groupId><artifactId>qpid-jms-client</artifactId><version>1.17.0</version></dependency>
     <dependency><groupId>junit</groupId><artifactId>junit</artifactId><version>4.13.2</version></dependency>
-    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.17</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.20</version></dependency>
   </dependencies>
 </project>
