@@ -26,7 +26,7 @@ import {
 /** @import {View} from '../lib/view.js' */
 /** @typedef {{name: string, connected_to: ?string, health: Health}} Uplink */
 /**
- * @typedef {{labels: Record<string, string>, is_online: boolean, state: keyof SETTINGS_TONES, failures: string[],
+ * @typedef {{labels: Record<string, string>, is_online: boolean, state: keyof typeof SETTINGS_TONES, failures: string[],
  *   notes: string[]}} Settings
  * @typedef {{is_core: boolean, now_ms: number, edges: Edge[], sites: Record<string, Settings>, uplink: ?Uplink,
  *   concerns: string[]}} Sites
