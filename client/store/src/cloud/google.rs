@@ -40,6 +40,8 @@ pub(super) fn backend(settings: &Settings<'_>, bucket: &str) -> Result<Backend, 
         .with_credentials(keys.clone())
         .with_bucket_name(bucket)
         .with_base_url(endpoint.trim_end_matches('/'))
+        // A server without the batch API answers with 404, which would pass for an object that is already gone.
+        .with_disable_bulk_delete(true)
         .with_retry(no_retries())
         .with_http_connector(connector)
         .build()
