@@ -4,7 +4,7 @@
   <groupId>tidemark</groupId>
   <artifactId>amqp-jars</artifactId>
   <version>1</version>
-  <properties><artemis>2.58.0</artemis></properties>
+  <properties><artemis>2.57.0</artemis></properties>
   <dependencies>
     <dependency><groupId>org.apache.artemis</groupId><artifactId>artemis-jakarta-server</artifactId><version>${artemis}</version></dependency>
     <dependency><groupId>org.apache.artemis</groupId><artifactId>artemis-amqp-protocol</artifactId><version>${artemis}</version></dependency>
