@@ -220,6 +220,25 @@ fn a_purge_spares_the_copies_of_a_tenant_that_an_edge_has_created() {
 }
 
 #[test]
+fn the_id_of_an_edges_own_tenant_is_free_after_the_advised_steps() {
+    let core = SecureBroker::start(&format!("tidemark.edge.listener={}", free_address()));
+    let edge = with_ports(site(&format!("--join {}", core.run("edge invite shop").success().trim()))).start();
+    cli(&edge, "tenant create farm").success();
+    assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
+    until("the reading has arrived", || core.run("consume shop.hono.telemetry.farm").out == "x\n");
+    until("all four topics have arrived", || core.run("topic list").success().matches(".farm").count() == 4);
+    let create = || core.run("tenant create farm --user ann --edge shop");
+    create().fails_with("`tidemark tenant delete --purge` at the edge");
+    cli(&edge, "tenant delete farm --purge --yes").success();
+    create().fails_with("shop.hono.telemetry.farm");
+    for kind in ["command", "command_response", "event", "telemetry"] {
+        core.run(&format!("topic delete shop.hono.{kind}.farm")).success();
+    }
+    create().success();
+    assert_eq!(core.run("consume shop.hono.telemetry.farm").out, "");
+}
+
+#[test]
 fn a_tenant_has_several_sites_at_which_its_quota_holds() {
     let core = core("").start();
     let [a, b] = ["a", "b"].map(|name| with_ports(site(&format!("--join {}", invite(&core, name)))).start());

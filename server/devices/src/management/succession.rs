@@ -155,8 +155,8 @@ impl Call<'_> {
         let copies = Vec::from_iter(existing.iter().map(String::as_str).filter(is_of_edge));
         if !copies.is_empty() && has_users && !is_adopted {
             return Err(Cause::Conflict.because(format!(
-                "an edge has sent topics for this id, and may have such a tenant of its own: {}; choose another id, delete them \
-                 there and here, or add --adopt to give them to the user",
+                "an edge has sent topics for this id, and may have such a tenant of its own: {}; choose another id, or add \
+                 --adopt to give them to the user, or run `tidemark tenant delete --purge` at the edge and then delete them here",
                 copies.join(", ")
             )));
         }
