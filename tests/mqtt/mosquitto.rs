@@ -141,6 +141,21 @@ fn a_listener_has_its_limits_and_its_mount_point() {
 }
 
 #[test]
+fn a_queued_message_at_qos_0_arrives_if_it_is_stored_while_its_client_returns() {
+    let files = Files::new("allow_anonymous true|queue_qos0_messages true|listener 0 127.0.0.1");
+    let (broker, lamp) =
+        (site(&files.flag()).set("tidemark.mqtt.qos0.delay.ms", "20").start(), Connect::persistent("lamp"));
+    lamp.to(broker.port("mqtt")).subscribed("lamp/set", 1).disconnect();
+    let mut panel = client(&broker);
+    for number in (0..300).map(|number| number.to_string()) {
+        panel.send(&Message::new(0, "lamp/set", &number).encode(false));
+        let mut lamp = lamp.to(broker.port("mqtt"));
+        lamp.gets(&number);
+        lamp.disconnect();
+    }
+}
+
+#[test]
 fn a_returning_client_gets_no_more_than_max_queued_messages() {
     let files = Files::new("allow_anonymous true|max_queued_messages 3|listener 0 127.0.0.1");
     let (broker, lamp) = (files.start(), Connect::persistent("lamp"));

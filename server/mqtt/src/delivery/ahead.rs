@@ -33,7 +33,8 @@ pub(super) struct Ahead {
     messages: BTreeMap<Serial, Early>,
     /// The messages from here on are held.
     pub released: Serial,
-    /// The ends of the records of those that have left. A session cannot take them from here any more.
+    /// The ends of the records of those that have left. A session cannot take them from here any more. The ends stay,
+    /// because a session that is connecting may start a feed at an offset that it has looked up earlier.
     ends: Offsets,
 }
 
@@ -80,10 +81,9 @@ impl Cursor {
     }
 }
 
-/// Whether the feeds have passed these offsets. It forgets those that they have.
-fn have_passed(feeds: &Feeds, ends: &mut Offsets) -> bool {
-    ends.retain(|partition, end| feeds.get(partition).is_some_and(|(_, position)| position.offset < *end));
-    ends.is_empty()
+/// Whether the partition has a feed that has yet to reach the offset.
+fn is_feed_below(feeds: &Feeds, partition: &PartitionId, end: i64) -> bool {
+    feeds.get(partition).is_some_and(|(_, position)| position.offset < end)
 }
 
 impl Early {
@@ -121,10 +121,16 @@ impl Outbox {
 }
 
 impl Ahead {
+    /// The log has lost its records from this offset on.
+    pub(super) fn truncate(&mut self, partition: PartitionId, offset: i64) {
+        self.ends.entry(partition).and_modify(|end| *end = offset.min(*end));
+    }
+
     /// Puts a session in step again, if it has caught up and has room for the released messages that it lacks.
-    fn rejoin(&mut self, feeds: &Feeds, identity: &Identity, outbox: &mut Outbox, is_scarce: bool) {
+    fn rejoin(&self, feeds: &Feeds, identity: &Identity, outbox: &mut Outbox, is_scarce: bool) {
         let Some(first) = outbox.cursor.lacks_from.filter(|_| outbox.is_at_feeds(feeds)) else { return };
-        if !outbox.has_room(is_scarce) || !have_passed(feeds, &mut self.ends) {
+        if !outbox.has_room(is_scarce) || self.ends.iter().any(|(partition, end)| is_feed_below(feeds, partition, *end))
+        {
             return;
         }
         for (&serial, early) in self.messages.range(first..).take_while(|(serial, _)| **serial < self.released) {
@@ -200,7 +206,10 @@ impl Hub {
             Early { entry: Arc::new(entry), partition, since: Instant::now(), has_ended: false, is_read: false };
         let state = &mut *self.state.lock();
         state.ahead.messages.insert(serial, early);
-        let is_in_order = earlier.is_some_and(|ends| have_passed(&state.feeds, ends));
+        let is_in_order = earlier.is_some_and(|ends| {
+            ends.retain(|partition, end| is_feed_below(&state.feeds, partition, *end));
+            ends.is_empty()
+        });
         if is_in_order {
             state.release(serial.next(), self.is_scarce());
         }
@@ -221,7 +230,7 @@ impl Hub {
 
     /// Takes note that the writes of messages have ended, each with its offset if it has succeeded.
     pub fn end_ahead(&self, results: impl IntoIterator<Item = (Serial, Option<i64>)>) {
-        let State { ahead, feeds, .. } = &mut *self.state.lock();
+        let ahead = &mut self.state.lock().ahead;
         for (serial, offset) in results {
             let Some(early) = ahead.messages.get_mut(&serial) else { continue };
             early.has_ended = true;
@@ -230,7 +239,6 @@ impl Hub {
                 ahead.messages.remove(&serial);
             }
         }
-        have_passed(feeds, &mut ahead.ends);
     }
 
     /// Lets a session whose outbox is empty take what is ahead of the log.

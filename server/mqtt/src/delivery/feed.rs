@@ -55,6 +55,7 @@ impl Hub {
         serial.inspect(|serial| state.read_early(*serial, is_scarce));
         state.feeds.entry(partition).and_modify(|(_, of_feed)| *of_feed = after(position, record));
         if position.offset < before.offset {
+            state.ahead.truncate(partition, position.offset);
             state.patterns.subscribers().for_each(|subscriber| subscriber.outbox.lock().truncate(partition, position));
         }
         let matching = record
