@@ -58,7 +58,9 @@ fn a_sync_interval_bounds_what_a_power_cut_takes_and_spares_topics_that_refuse_i
 
     let broker = options().set("tidemark.sync.interval.ms", HOUR_MS).start();
     cli(&broker, "topic create orders --config write.caching=false").success();
-    ["orders", "readings"].into_iter().for_each(|topic| produce(&broker, topic, "1"));
+    // The disk writes random pages back early, so a record within one page would sometimes survive.
+    let ten_pages = "x".repeat(40 << 10);
+    ["orders", "readings"].into_iter().for_each(|topic| produce(&broker, topic, &ten_pages));
     let broker = power_cut(broker);
     assert_eq!(["orders", "readings"].map(|topic| records(&broker, topic).len()), [1, 0]);
     assert!(broker.printed().contains("the records since the last sync may be lost"));
