@@ -8,7 +8,8 @@ settings() {
 }
 
 tests() { # HOST:PORT
-  local folder; folder=$(crate rdkafka 0.40.0)
+  # From 0.40 on, the tests start Apache Kafka in a container and accept no other broker.
+  local folder; folder=$(crate rdkafka 0.39.0)
   # the address of the broker that they were written with stands in two files
   sed -i -E "s/(port\(\), )[0-9]+/\1${1#*:}/" "$folder/tests/test_metadata.rs"
   sed -i -E "s/(\"bootstrap.servers\", )\"(localhost|127.0.0.1:[0-9]+)\"/\1\"$1\"/" "$folder/tests/test_high_producers.rs"
