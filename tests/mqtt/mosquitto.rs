@@ -5,6 +5,7 @@ use std::{
     io::{Read, Write},
     net::SocketAddr,
     os::unix::net::UnixStream,
+    time::Duration,
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -153,6 +154,30 @@ fn a_queued_message_at_qos_0_arrives_if_it_is_stored_while_its_client_returns() 
         lamp.gets(&number);
         lamp.disconnect();
     }
+}
+
+#[test]
+fn a_client_that_leaves_while_it_catches_up_misses_no_queued_message_at_qos_0() {
+    let files = Files::new("allow_anonymous true|queue_qos0_messages true|listener 0 127.0.0.1");
+    let (broker, lamp) =
+        (site(&files.flag()).set("tidemark.mqtt.qos0.delay.ms", "20").start(), Connect::persistent("lamp"));
+    lamp.to(broker.port("mqtt")).subscribed("lamp/set", 1).disconnect();
+    let (mut panel, mut received) = (client(&broker), Vec::new());
+    let sent = Vec::from_iter((0..1200).map(|number| number.to_string()));
+    for (round, numbers) in sent.chunks(3).enumerate() {
+        let mut lamp = lamp.to(broker.port("mqtt"));
+        for number in numbers {
+            panel.send(&Message::new(0, "lamp/set", number).encode(false));
+            std::thread::sleep(Duration::from_micros(round as u64 % 20 * 100));
+        }
+        lamp.send(&[0xE0, 0]);
+        received.extend(std::iter::from_fn(|| Message::decode(&lamp.read()?, false)).map(|message| message.payload));
+    }
+    panel.publish("lamp/set", "last");
+    let mut lamp = lamp.to(broker.port("mqtt"));
+    received.extend(std::iter::repeat_with(|| lamp.receive().payload).take_while(|payload| payload != "last"));
+    assert_eq!(Vec::from_iter(sent.iter().filter(|number| !received.contains(number))), [""; 0]);
+    assert_eq!(received.len(), sent.len());
 }
 
 #[test]

@@ -90,7 +90,13 @@ impl Early {
     /// The session continues at the feed's position if it leaves before it has sent the message.
     fn queued(&self, serial: Serial, feeds: &Feeds) -> Arc<Queued> {
         let position = feeds.get(&self.partition).map_or(Position::at(0), |(_, position)| *position);
-        Arc::new(Queued { entry: self.entry.clone(), partition: self.partition, position, early: Some(serial) })
+        Arc::new(Queued {
+            entry: self.entry.clone(),
+            partition: self.partition,
+            position,
+            serial: Some(serial),
+            is_early: true,
+        })
     }
 }
 
@@ -106,11 +112,11 @@ impl Outbox {
 
     /// Gives a message to a session that is not in step, if the log `is_blocked`.
     fn offer_out_of_turn(&mut self, serial: Serial, queued: &Queued, is_blocked: bool, is_scarce: bool) {
-        let (had, Queued { entry, partition, early, .. }) = (self.cursor.out_of_turn, queued);
+        let (had, Queued { entry, partition, .. }) = (self.cursor.out_of_turn, queued);
         let is_taken = is_blocked && had.is_none_or(|had| had.is_open) && {
             // The session's stored position must not pass its backlog.
             let position = self.position(*partition, queued.position);
-            let queued = Queued { entry: entry.clone(), partition: *partition, position, early: *early };
+            let queued = Queued { position, ..queued.clone() };
             entry.message.content.qos == 2 || self.push(&Arc::new(queued), is_scarce)
         };
         self.cursor.out_of_turn = match is_taken {

@@ -68,7 +68,7 @@ impl Hub {
         match record.map_or(Ok(None), |record| self.queued(partition, position, record)) {
             Ok(Some(queued)) => {
                 state.offers += 1;
-                subscribers.for_each(|subscriber| subscriber.offer(state.offers, &queued, serial, is_scarce));
+                subscribers.for_each(|subscriber| subscriber.offer(state.offers, &queued, is_scarce));
             }
             Ok(None) => {}
             Err(_) => subscribers.for_each(|subscriber| subscriber.fall_behind(partition, position)),

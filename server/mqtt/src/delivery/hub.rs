@@ -191,7 +191,7 @@ impl Hub {
                 positions.iter().any(|(partition, position)| partition == own && position.offset < *start)
             });
         }
-        let unsent = outbox.queue.iter().filter_map(|queued| queued.early).chain(outbox.cursor.lacks_from).min();
+        let unsent = outbox.queue.iter().filter_map(|queued| queued.serial).chain(outbox.cursor.lacks_from).min();
         let sent_ahead =
             Some(unsent.unwrap_or(state.ahead.released)).filter(|end| end.0 > 0).map(|end| (self.run, end));
         Snapshot { subscriptions: outbox.subscriptions.clone(), positions, sent_ahead }
@@ -209,7 +209,8 @@ impl Hub {
         let size = if SharedValues::covers(entry.payload.size()) { entry.message.size() } else { entry.size() };
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
         let _ = entry.memory.resize(&self.services.outboxes, size);
-        Ok(Some(Arc::new(Queued { entry: Arc::new(entry), partition, position, early: None })))
+        let serial = Serial::of(&record.record, self.run);
+        Ok(Some(Arc::new(Queued { entry: Arc::new(entry), partition, position, serial, is_early: false })))
     }
 
     /// Whether the outboxes must stay short.

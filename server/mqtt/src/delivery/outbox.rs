@@ -64,8 +64,10 @@ pub(super) struct Queued {
     pub entry: Arc<Entry>,
     pub partition: PartitionId,
     pub position: Position,
-    /// The number of a message that is ahead of the log. Its record will be at the position or behind it.
-    pub early: Option<Serial>,
+    /// The number with which the message has gone ahead of the log.
+    pub serial: Option<Serial>,
+    /// The message was not read from the log. Its record will be at the position or behind it.
+    pub is_early: bool,
 }
 
 /// The position of a session in a partition in which it is not at the position of the feed.
@@ -214,14 +216,13 @@ impl Outbox {
     pub(super) fn terms(
         &self,
         identity: &Identity,
-        Queued { entry, partition, position, early }: &Queued,
+        Queued { entry, partition, position, is_early, .. }: &Queued,
     ) -> Option<Terms> {
         let message = &entry.message;
         let applies = |one: &&Subscription| {
             name::matches(&one.filter, &message.content.name)
                 && !(one.is_shared() || (one.options.no_local() && message.sender == identity.sender))
-                && (early.is_some()
-                    || one.starts.iter().all(|(own, start)| own != partition || *start <= position.offset))
+                && (*is_early || one.starts.iter().all(|(own, start)| own != partition || *start <= position.offset))
         };
         let terms = self
             .subscriptions
@@ -233,9 +234,8 @@ impl Outbox {
 }
 
 impl Subscriber {
-    /// `serial` is the number with which the message has gone ahead of the log.
-    pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, serial: Option<Serial>, is_scarce: bool) {
-        let (mut outbox, Queued { partition, position, .. }) = (self.outbox.lock(), &**queued);
+    pub(super) fn offer(&self, number: u64, queued: &Arc<Queued>, is_scarce: bool) {
+        let (mut outbox, Queued { partition, position, serial, .. }) = (self.outbox.lock(), &**queued);
         let is_wanted = serial.is_none_or(|serial| outbox.cursor.wants(serial, &queued.entry.message, &self.identity));
         if !outbox.is_new_offer(number)
             || !is_wanted
@@ -329,7 +329,7 @@ impl Subscriber {
             return None;
         };
         outbox.bytes -= queued.entry.size();
-        let place = Some((queued.partition.1, if queued.early.is_some() { -1 } else { queued.position.offset }));
+        let place = Some((queued.partition.1, if queued.is_early { -1 } else { queued.position.offset }));
         Some(outbox.terms(identity, &queued).map(|terms| Delivery {
             entry: queued.entry.clone(),
             terms,
