@@ -352,6 +352,24 @@ fn a_problem_that_outlasts_a_held_change_does_not_hold_its_correction() {
 }
 
 #[test]
+fn a_refusal_under_a_change_that_was_rolled_back_holds_the_next_change_too() {
+    let core = core("").start();
+    let (mut a, _b) = (bakery(&core, "a", MANAGED), bakery(&core, "b", MANAGED));
+    let rules = |filter| format!("select = {{}}\nmqtt.rules = [\"{filter} sensors\", \"# -\"]");
+    let await_hold = |a: &Broker| {
+        until("the change is held", || !try_publish(a, "raw/1") && cli(&core, "edge status a").out.contains("is held"));
+    };
+    apply(&core, &rules("raw/#"), "--yes").success();
+    apply(&core, &rules("Raw/#"), "--yes --first a --watch 1m --no-wait").success();
+    await_hold(&a);
+    // The core still has the site's report about the first change when the second one begins.
+    a.kill();
+    cli(&core, "edge settings rollback bakeries --yes --no-wait").success();
+    apply(&core, &rules("RAW/#"), "--yes --first a --watch 5s --no-wait").success();
+    await_hold(&a.restart());
+}
+
+#[test]
 fn a_second_rollback_needs_a_version_from_the_history() {
     let core = core("").start();
     let (edge, _own) = (bakery(&core, "a", "--managed"), join(&core, "b", ""));

@@ -118,7 +118,7 @@ impl Core {
             self.require_ownership("passwords in documents")?;
         }
         let (name, sites, mut plan) = (&request.name, self.sites(None), None::<SettingsPlan>);
-        let problems = if request.first.is_some() { self.outlines(sites.keys()) } else { BTreeMap::new() };
+        let problems = if request.first.is_some() { self.outlines(&sites) } else { BTreeMap::new() };
         let version = Version {
             at_ms: Some(self.site.now_ms()),
             principal: Some(caller.principal.clone()),

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     error::{Result, refused},
     rows,
-    settings::{FROM_ABOVE, HELD, SettingsPlan, SettingsState, StoredDocument, digest_of},
+    settings::{FROM_ABOVE, HELD, SettingsPlan, SettingsState, SiteSettings, StoredDocument, digest_of},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,6 +46,14 @@ pub(super) struct Rollout {
     lingering: BTreeSet<String>,
     /// The site and its problem. It stays until an operator acts, because a refused device may not try again for hours.
     harm: Option<(String, String)>,
+}
+
+/// The problems that a site has last reported.
+#[derive(Clone, Default)]
+pub(super) struct Outlines {
+    all: BTreeSet<String>,
+    /// The site has yet to apply its settings, so these may be the harm of a change that was rolled back.
+    are_outdated: bool,
 }
 
 /// What one broker has seen of a change.
@@ -106,10 +114,12 @@ impl Core {
     }
 
     /// Returns the problems of all sites that a change concerns.
-    pub(super) fn outlines<'a>(&self, sites: impl Iterator<Item = &'a String>) -> BTreeMap<String, BTreeSet<String>> {
-        sites
-            .map(|site| (site.clone(), self.problems_of(site).iter().map(|problem| outline(problem)).collect()))
-            .collect()
+    pub(super) fn outlines(&self, sites: &BTreeMap<String, SiteSettings>) -> BTreeMap<String, Outlines> {
+        let of_site = |site, own: &SiteSettings| Outlines {
+            all: self.problems_of(site).iter().map(|problem| outline(problem)).collect(),
+            are_outdated: own.state == SettingsState::Pending,
+        };
+        sites.iter().map(|(site, own)| (site.clone(), of_site(site, own))).collect()
     }
 
     /// Returns the rollout that a plan begins. `now` has the current problems of the sites.
@@ -118,13 +128,13 @@ impl Core {
         rows: &Rows,
         name: &str,
         plan: &SettingsPlan,
-        now: &BTreeMap<String, BTreeSet<String>>,
+        now: &BTreeMap<String, Outlines>,
     ) -> Rollout {
         let Rollout { known: mut earlier, harm, .. } = Rollout::of(rows, name, &plan.before).unwrap_or_default();
         let mut rollout = Rollout { revision: plan.after.revision, begun_ms: self.site.now_ms(), ..Rollout::default() };
         for site in plan.after.first_sites.iter().flatten() {
-            let current = now.get(site).cloned().unwrap_or_default();
-            let known = earlier.remove(site).unwrap_or_else(|| current.clone());
+            let Outlines { all: current, are_outdated } = now.get(site).cloned().unwrap_or_default();
+            let known = earlier.remove(site).or_else(|| (!are_outdated).then(|| current.clone())).unwrap_or_default();
             rollout.lingering.extend(current.difference(&known).cloned());
             rollout.known.insert(site.clone(), known);
         }
