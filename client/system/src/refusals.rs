@@ -1,6 +1,6 @@
 //! Whom or what this process has refused lately. A managed site tells its core, which then holds a change of the settings.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use crate::{Mutex, MutexGuard};
 
@@ -12,6 +12,7 @@ const SUBJECTS_MAX: usize = 5;
 const SUBJECT_BYTES_MAX: usize = 48;
 
 static IS_KEPT: AtomicBool = AtomicBool::new(false);
+static CHANGES: AtomicU32 = AtomicU32::new(0);
 static ALL: Mutex<Refusals> = Mutex::new(Refusals(Vec::new()));
 
 /// One subject of one kind.
@@ -41,6 +42,16 @@ pub fn keep() {
 /// Whether [`note`] has any effect.
 pub fn is_kept() -> bool {
     IS_KEPT.load(Ordering::Relaxed)
+}
+
+/// Notes that the site's settings have changed, so that the causes of earlier refusals may be gone.
+pub fn note_change() {
+    CHANGES.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Returns a number that each such change raises.
+pub fn changes() -> u32 {
+    CHANGES.load(Ordering::Relaxed)
 }
 
 /// Returns the refusals for their one reader, which also removes old ones.

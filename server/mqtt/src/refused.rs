@@ -13,14 +13,15 @@ use tidemark_client::wire::{
     broker::{BrokerProblem, kind},
     health::{HealthSource, Loss},
 };
-use tidemark_system::Mutex;
+use tidemark_system::{Mutex, refusals};
 use tokio::time::Instant;
 
 use crate::refusal::{Reason, Refusal};
 
 /// Refusals that are further apart do not belong together.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// A report ends after three of the client's pauses, but not before this time.
+/// A report ends after three of the client's pauses, but not before this time. If the site's settings have changed, it ends
+/// after this time, because a client that has gone would otherwise delay their rollout for hours.
 const REPORT_MIN: Duration = Duration::from_secs(60);
 const CLIENTS_MAX: usize = 1000;
 const OTHERS_MAX: usize = 5;
@@ -44,6 +45,8 @@ struct Refused {
     at: Instant,
     /// The time between the last two refusals.
     pause: Duration,
+    /// The changes of the settings before the last refusal.
+    changes: u32,
 }
 
 fn key(address: IpAddr, name: &str) -> (IpAddr, String) {
@@ -72,7 +75,18 @@ impl RefusedClients {
             .filter(|other| *other != client)
             .take(OTHERS_MAX)
             .collect();
-        all.insert(key, Refused { client, others, refusal: refusal.clone(), count, at: Instant::now(), pause });
+        all.insert(
+            key,
+            Refused {
+                client,
+                others,
+                refusal: refusal.clone(),
+                count,
+                at: Instant::now(),
+                pause,
+                changes: refusals::changes(),
+            },
+        );
         self.has_any.store(true, Ordering::Relaxed);
     }
 
@@ -90,7 +104,8 @@ impl RefusedClients {
 
 impl Refused {
     fn is_reported(&self) -> bool {
-        self.count > 1 && self.at.elapsed() < (3 * self.pause).max(REPORT_MIN)
+        let pauses = if self.changes == refusals::changes() { 3 * self.pause } else { Duration::ZERO };
+        self.count > 1 && self.at.elapsed() < pauses.max(REPORT_MIN)
     }
 
     fn describe(&self, name: &str) -> String {
@@ -140,5 +155,26 @@ impl HealthSource for RefusedClients {
 
     fn losses(&self) -> Vec<Loss> {
         Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_report_about_a_slow_client_ends_soon_after_a_change_of_the_settings() {
+        let clients = RefusedClients::default();
+        let refuse = || clients.note(&"oven", [127, 0, 0, 1].into(), "raw/1", &Reason::NotAuthorized.because("no ACL"));
+        for _ in 0..2 {
+            refuse();
+            tokio::time::advance(10 * REPORT_MIN).await;
+        }
+        assert_eq!(clients.problems().len(), 1);
+        refusals::note_change();
+        assert_eq!(clients.problems().len(), 0);
+        refuse();
+        tokio::time::advance(10 * REPORT_MIN).await;
+        assert_eq!(clients.problems().len(), 1);
     }
 }

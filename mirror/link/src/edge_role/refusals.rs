@@ -76,6 +76,9 @@ impl Edge {
         let last = self.managed.refusals.lock().clone().unwrap_or_else(|| stored.clone());
         // What is refused before a change is complete may be due to the former settings.
         let is_changing = std::mem::replace(was_pending, applied.is_pending) || applied.is_pending;
+        if last.settings != digest || is_changing {
+            refusals::note_change();
+        }
         if last.settings != digest {
             Refusals::default().restore();
         } else if is_changing {
