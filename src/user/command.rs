@@ -40,6 +40,7 @@ With --json, a line per user:
 const DELETE_EXAMPLES: &str = r#"Examples:
   tidemark user delete alice                        ends its connections, and prevents new logins
   tidemark acl delete alice --all                   keeps its ACLs from the next user with this name
+  tidemark mqtt delete lamp --user alice            does the same for an MQTT session
 
 A tenant's user loses its ACLs and quotas with its password.
 
@@ -73,7 +74,7 @@ pub(crate) enum UserCommand {
     /// Ends all connections of a user, on every broker and protocol
     #[command(after_help = LOGOUT_EXAMPLES)]
     Logout(User),
-    /// Deletes a user's password and ends its connections; its ACLs and quotas remain
+    /// Deletes a user's password and ends its connections; its ACLs, quotas and MQTT sessions remain
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(User),
 }
