@@ -104,7 +104,7 @@ pub(crate) struct Change {
     /// The most that these partitions may take on one broker
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     disk: Option<i64>,
-    /// Give the user the topics that already have the prefix, or that an earlier tenant with this id has left
+    /// Give the user the topics that already have the prefix, or that an earlier tenant or an edge's own one with this id has left
     #[arg(long)]
     adopt: bool,
     /// The most devices, or -1 for no limit

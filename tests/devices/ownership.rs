@@ -220,6 +220,31 @@ fn a_purge_spares_the_copies_of_a_tenant_that_an_edge_has_created() {
 }
 
 #[test]
+fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() {
+    let core = SecureBroker::start(&format!("tidemark.edge.listener={}", free_address()));
+    let (token, data) = (core.run("edge invite shop").success(), tempfile::tempdir().unwrap());
+    let mut edge = with_ports(site("")).data(data.path()).start();
+    cli(&edge, "tenant create farm").success();
+    assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
+    edge.terminate();
+    core.add_user("ann", PASSWORD);
+    core.run("tenant create farm --user ann --edge shop").success();
+    core.add_user("farm.bob", PASSWORD);
+    run_as(&core, "ann", "acl allow farm.bob read shop.hono.telemetry.farm").success();
+
+    let _edge = with_ports(site(&format!("--join {}", token.trim()))).data(data.path()).start();
+    let read = "consume shop.hono.telemetry.farm";
+    until("the reading has arrived", || core.run(read).out == "x\n");
+    assert_eq!(["ann", "farm.bob"].map(|user| run_as(&core, user, read).out), ["", ""]);
+    assert_ne!(run_as(&core, "ann", "acl allow farm.bob read shop.hono.telemetry.farm").code, Some(0));
+    until("the check reports it", || core.run("cluster status").out.contains("`tidemark tenant set farm --adopt`"));
+    assert_eq!(core.run("cluster status --check").code, Some(1));
+    core.run("tenant set farm --adopt").success();
+    assert_eq!(run_as(&core, "ann", read).success(), "x\n");
+    until("the check passes", || core.run("cluster status --check").code == Some(0));
+}
+
+#[test]
 fn the_id_of_an_edges_own_tenant_is_free_after_the_advised_steps() {
     let core = SecureBroker::start(&format!("tidemark.edge.listener={}", free_address()));
     let edge = with_ports(site(&format!("--join {}", core.run("edge invite shop").success().trim()))).start();
@@ -228,7 +253,7 @@ fn the_id_of_an_edges_own_tenant_is_free_after_the_advised_steps() {
     until("the reading has arrived", || core.run("consume shop.hono.telemetry.farm").out == "x\n");
     until("all four topics have arrived", || core.run("topic list").success().matches(".farm").count() == 4);
     let create = || core.run("tenant create farm --user ann --edge shop");
-    create().fails_with("`tidemark tenant delete --purge` at the edge");
+    create().fails_with("`tidemark tenant delete farm --purge` at the edge");
     cli(&edge, "tenant delete farm --purge --yes").success();
     create().fails_with("shop.hono.telemetry.farm");
     for kind in ["command", "command_response", "event", "telemetry"] {

@@ -236,6 +236,18 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Returns the ids of the tenants that this site has not got from its core.
+    #[doc(hidden)]
+    fn own_tenants(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    /// Keeps the records of an edge's own tenants from this site's tenants with the same ids.
+    #[doc(hidden)]
+    fn meet_tenants<'a>(&'a self, _edge: &'a str, _ids: &'a [String]) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Whether the cluster was restored from a backup, and the operator has not confirmed that yet.
     fn has_unconfirmed_restore(&self) -> bool {
         false

@@ -56,6 +56,9 @@ pub(crate) struct Hello {
     /// Whether its operator has turned that off, whatever the token says.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub declines_settings: bool,
+    /// The ids of the tenants that it has not got from the core.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tenants: Vec<String>,
 }
 
 /// What shows the core that an edge has lost some of its past.

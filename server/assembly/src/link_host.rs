@@ -360,6 +360,20 @@ impl Host for LinkHost {
         Some(Arc::new(Commands(self.devices.upgrade()?)))
     }
 
+    fn own_tenants(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async {
+            let Some(devices) = self.devices.upgrade() else { return Vec::new() };
+            devices.own_tenants().await
+        })
+    }
+
+    fn meet_tenants<'a>(&'a self, edge: &'a str, ids: &'a [String]) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let Some(devices) = self.devices.upgrade() else { return Ok(()) };
+            devices.meet_tenants(edge, ids).await.map_err(|error| error.to_string())
+        })
+    }
+
     fn has_unconfirmed_restore(&self) -> bool {
         self.broker.image().restore() != tidemark_server::metadata::Restore::None
     }

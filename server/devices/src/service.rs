@@ -27,10 +27,12 @@ use crate::{
     devices::Devices,
     error::{Cause, Result},
     management,
-    registry::{Registry, WRONG_LOGIN},
+    registry::{Registry, WRONG_LOGIN, lacks_copies, own_ids},
 };
 
 const START_WITHIN: Duration = Duration::from_secs(20);
+/// An edge whose registry cannot be read must still reach its core.
+const IDS_WITHIN: Duration = Duration::from_secs(3);
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 
 /// The entry of the adapters and of the management API.
@@ -135,6 +137,27 @@ impl DeviceService {
     #[doc(hidden)]
     pub fn is_purged(&self, topic: &str) -> bool {
         self.tables.get().is_some_and(|(registry, _)| registry.is_purged(topic, &self.config.topics))
+    }
+
+    /// At an edge, returns the ids of the tenants that have not come from the core.
+    #[doc(hidden)]
+    pub async fn own_tenants(&self) -> Vec<String> {
+        let (broker, topics) = (&*self.broker, &self.config.topics);
+        match timeout(IDS_WITHIN, self.devices()).await {
+            Ok(Ok(devices)) => devices.registry.read(|view| own_ids(broker, topics, Some(view))),
+            _ => own_ids(broker, topics, None),
+        }
+    }
+
+    /// In the core, keeps the records of those tenants from the users of tenants with the same ids.
+    #[doc(hidden)]
+    pub async fn meet_tenants(&self, edge: &str, ids: &[String]) -> Result {
+        let (broker, topics) = (&*self.broker, &self.config.topics);
+        if self.has_registry() && broker.has_ownership() && ids.iter().any(|id| lacks_copies(broker, topics, edge, id))
+        {
+            self.start().await?.registry.separate_clashes(topics, edge, ids).await?;
+        }
+        Ok(())
     }
 
     /// Returns the finished commands of a partition. `written_ms` is the timestamp of the newest command.

@@ -69,7 +69,7 @@ impl Core {
         }
         send(&mut wire, encode(&Reply::default())).await?;
         let presence = Presence {
-            hello: Hello { secret: None, ..hello },
+            hello: Hello { secret: None, tenants: Vec::new(), ..hello },
             pin,
             address: address.to_string(),
             ..Presence::default()
@@ -117,6 +117,8 @@ impl Core {
         if hello.past.is_some_and(|past| past.has_registry) && self.site.host.topic(&registry).is_none() {
             self.site.prepare_topic(&registry, &CORE_DEVICES).await?;
         }
+        let met = self.site.host.meet_tenants(name, &hello.tenants).await;
+        met.map_err(|error| temporary(format!("the core cannot compare the edge's tenants with its own: {error}")))?;
         self.note_lost_past(hello).await
     }
 

@@ -186,6 +186,7 @@ impl Edge {
         let ((host, port), sealer) =
             (host_port(address).ok_or_else(|| temporary("the address is invalid"))?, self.site.sealer()?);
         let secret = membership.secret.as_ref().map(|sealed| sealer.open(sealed)).transpose()?;
+        let tenants = machine.own_tenants().await;
         let hello = Hello {
             version_min: VERSION,
             name: membership.name.clone(),
@@ -201,6 +202,7 @@ impl Edge {
             is_managed: self.applier_as(Some(membership)).is_some(),
             declines_settings: machine.applier_unless_declined().is_none(),
             is_core: self.below.is_some(),
+            tenants,
         };
         let secured = async {
             let unusable =

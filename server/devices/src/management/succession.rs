@@ -6,7 +6,9 @@ use tidemark_client::{RowChanges, wire::devices::ManageDevicesResponse as Respon
 use super::call::{Call, done};
 use crate::{
     error::{Cause, Result},
-    registry::{ADMINISTRATORS, DEVICE, EDGES, FORMER_EDGES, INHERITS, Remains, SETS_RETENTION, TENANT, Tenant, View},
+    registry::{
+        ADMINISTRATORS, CLASHES, DEVICE, EDGES, FORMER_EDGES, INHERITS, Remains, SETS_RETENTION, TENANT, Tenant, View,
+    },
     schema::{items, remove, text},
 };
 
@@ -47,6 +49,9 @@ impl Call<'_> {
                 || (row["user"].is_null() && self.parameter("user").is_some()))
         {
             row[SETS_RETENTION] = true.into();
+        }
+        if self.flag("adopt")? == Some(true) {
+            remove(row, CLASHES);
         }
         for name in ["user", "edge"] {
             match self.parameter(name) {
@@ -94,10 +99,15 @@ impl Call<'_> {
             }
         }
         let earlier = items(&before.row[FORMER_EDGES]).iter().map(text).chain(before.edges());
-        let former = Vec::from_iter(earlier.filter(|edge| edges.iter().all(|kept| kept != edge)));
-        remove(row, FORMER_EDGES);
-        if !former.is_empty() {
-            row[FORMER_EDGES] = former.into();
+        let is_kept = |edge: &&str| edges.iter().any(|kept| kept == edge);
+        // The copies from an edge with a clash have never been the tenant's.
+        let former = Vec::from_iter(earlier.filter(|edge| !is_kept(edge) && !before.clashes().contains(edge)));
+        for (name, list) in [(FORMER_EDGES, former), (CLASHES, before.clashes().into_iter().filter(is_kept).collect())]
+        {
+            remove(row, name);
+            if !list.is_empty() {
+                row[name] = list.into();
+            }
         }
         ADMINISTRATORS.write(row, &administrators);
         EDGES.write(row, &edges);
@@ -156,7 +166,7 @@ impl Call<'_> {
         if !copies.is_empty() && has_users && !is_adopted {
             return Err(Cause::Conflict.because(format!(
                 "an edge has sent topics for this id, and may have such a tenant of its own: {}; choose another id, or add \
-                 --adopt to give them to the user, or run `tidemark tenant delete --purge` at the edge and then delete them here",
+                 --adopt to give them to the user, or run `tidemark tenant delete {id} --purge` at the edge and then delete them here",
                 copies.join(", ")
             )));
         }

@@ -5,8 +5,8 @@ use tidemark_client::{RowChanges, Rows, wire::Secret};
 use tidemark_server_gateway::{LocalBroker, rows_under};
 
 use super::{
-    ADMINISTRATORS, AUTH_ID, CREDENTIALS, DEVICE, EDGES, FORMER_EDGES, REMAINS, Remains, SEALED_KEY, TENANT, Tenant,
-    View, encode,
+    ADMINISTRATORS, AUTH_ID, CLASHES, CREDENTIALS, DEVICE, EDGES, FORMER_EDGES, REMAINS, Remains, SEALED_KEY, TENANT,
+    Tenant, View, encode,
 };
 use crate::schema::{items_mut, parse, remove, text};
 
@@ -38,6 +38,7 @@ fn row_for_edge(tenant: &Tenant, broker: &dyn LocalBroker) -> Option<Bytes> {
     ADMINISTRATORS.clear(&mut row);
     EDGES.clear(&mut row);
     remove(&mut row, FORMER_EDGES);
+    remove(&mut row, CLASHES);
     let rates = broker.byte_rates(&Tenant::payer(&tenant.id));
     if broker.has_ownership() && rates != [None; 2] {
         row["quota"] = rates.to_vec().into();

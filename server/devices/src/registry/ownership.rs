@@ -6,6 +6,7 @@
 //! "administrators":[…]   those after "user"           "edges":[…]      those after "edge"
 //! "former-edges":[…]     their copies stay its own    "inherits":true  it has an earlier tenant's records
 //! "sets-retention":true  see `Tenancy`                "quota":[…]      only in an edge's copy: the two rates
+//! "clashes":[…]          these of its edges have records of their own under its id, which its users do not get
 //!
 //! r/TENANT/EDGE   {"v":0,"uid":…,"purges":…}  a deleted tenant may have records at this edge; the edge gets it if it must purge
 //! r/TENANT/                                   the same for its prefix in this cluster
@@ -27,6 +28,7 @@ pub(crate) const REMAINS: &str = "r/";
 pub(super) const PURGED: &str = "g/";
 pub(super) const QUOTA: &str = "q/";
 pub(crate) const FORMER_EDGES: &str = "former-edges";
+pub(crate) const CLASHES: &str = "clashes";
 pub(crate) const INHERITS: &str = "inherits";
 pub(crate) const SETS_RETENTION: &str = "sets-retention";
 
@@ -102,6 +104,10 @@ impl Tenant {
         EDGES.read(&self.row)
     }
 
+    pub(crate) fn clashes(&self) -> Vec<&str> {
+        items(&self.row[CLASHES]).iter().map(text).collect()
+    }
+
     /// Returns the edge at which a device logs in: the one that its `ext.edge` names, or else the tenant's first.
     pub(crate) fn edge_of(&self, device: &Value) -> Option<&str> {
         let named = items(&self.row[EDGES.1]).iter().find(|edge| **edge == device["ext"]["edge"]);
@@ -110,11 +116,12 @@ impl Tenant {
 
     pub(crate) fn tenancy(&self, topics: &TopicTemplate) -> Tenancy {
         let former = items(&self.row[FORMER_EDGES]).iter().map(text);
+        let sites = self.edges().into_iter().chain(former).filter(|edge| !self.clashes().contains(edge));
         Tenancy {
             name: self.id.clone(),
             is_enabled: is_enabled(self.spec()),
             administrators: self.administrators().into_iter().map(str::to_owned).collect(),
-            sites: self.edges().into_iter().chain(former).map(str::to_owned).collect(),
+            sites: sites.map(str::to_owned).collect(),
             device_prefix: topics.own_prefix(),
             has_plain_mqtt: self.has_plain_mqtt(),
             sets_retention: self.row[SETS_RETENTION] == true,

@@ -55,7 +55,17 @@ impl Registry {
     pub async fn revoke_rights(&self, tenancy: &Tenancy, users: &[String]) -> Result {
         let parts = Tenancy { has_plain_mqtt: true, sets_retention: true, ..tenancy.clone() }.parts();
         let acls = users.iter().flat_map(|user| acls_of(user, &parts));
-        let filters = Vec::from_iter(acls.map(|acl| AclFilter::from(&acl)));
+        self.delete_acls(acls.map(|acl| AclFilter::from(&acl)).collect()).await
+    }
+
+    /// Takes away whatever these users may do with these parts.
+    pub(super) async fn revoke_parts(&self, parts: &[Part], users: &[String]) -> Result {
+        let acls = users.iter().flat_map(|user| parts.iter().map(move |part| acl(user, part, Right::All)));
+        self.delete_acls(acls.map(|acl| AclFilter { operation: None, host: None, ..AclFilter::from(&acl) }).collect())
+            .await
+    }
+
+    async fn delete_acls(&self, filters: Vec<AclFilter>) -> Result {
         if !filters.is_empty() && self.cluster.broker.has_acls() {
             self.cluster.client.admin().delete_acls(&filters).await?;
         }

@@ -48,7 +48,9 @@ impl Registry {
         let of_core = self.job("devices-of-core", "the tenants from the core are not prepared");
         let hidden = self.job("devices-hidden", "hidden ids are not found");
         let tenants = self.job("devices-tenants", "the users of a tenant or its purge are not kept up");
+        let clashes = self.job("devices-clashes", "the users of a tenant cannot reach one of its edges");
         tokio::join!(
+            clashes.owned_by(self.own.leader()).run(|| async { self.check_clashes() }),
             tenants.owned_by(self.own.leader()).run(|| self.look_after_tenants(&topics)),
             copies.owned_by(self.own.leader()).run_with(BTreeMap::new, |copies, _| self.lead(copies).boxed()),
             of_core.owned_by(self.of_core.leader()).run(|| self.follow_core(&topics)),
