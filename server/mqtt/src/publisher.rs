@@ -229,6 +229,10 @@ impl Publisher<'_> {
             &content.payload,
         ]);
         let ((record, rest), cluster) = (self.prepare(content).await?, &self.identity.services.cluster);
+        if let Some(live) = self.live {
+            // This write takes another way to the log, on which it could overtake the messages that subscribers already have.
+            live.settle().await;
+        }
         match cluster.append_once(record, id).await? {
             Verdict::Written(at) => rest.complete(Some(at.offset)).await,
             // The window of the first attempt has not been closed without it.
