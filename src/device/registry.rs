@@ -122,7 +122,11 @@ impl Registry {
         body: &Value,
     ) -> Result<ManageDevicesResponse, Failure> {
         let parameters = [parameters, &[("content-type", Some("application/json"))]].concat();
-        accepted(self.exchange(method, path, &parameters, body.to_string().into(), RESPONSE_WAIT)?)
+        let response = accepted(self.exchange(method, path, &parameters, body.to_string().into(), RESPONSE_WAIT)?)?;
+        if let Some(text) = Parameter::find(&response.headers, "warning").and_then(|own| own.split('"').nth(1)) {
+            output::note(&format!("Note that {text}."));
+        }
+        Ok(response)
     }
 
     pub fn lacks_password(&self, user: &str) -> bool {

@@ -226,8 +226,21 @@ fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() 
     let mut edge = with_ports(site("")).data(data.path()).start();
     cli(&edge, "tenant create farm").success();
     assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
+    for id in ["moved", "late", "other"] {
+        cli(&edge, &format!("tenant create {id}")).success();
+        assert_eq!(Device::add(&edge, &format!("{id} pump")).post(&edge), 202);
+    }
     edge.terminate();
     core.add_user("ann", PASSWORD);
+    for line in [
+        "edge invite mill",
+        "tenant create moved --user ann --edge shop --add-edge mill",
+        "tenant set moved --remove-edge shop",
+        "tenant create late --edge shop",
+        "tenant create other --user ann --edge mill",
+    ] {
+        core.run(line).success();
+    }
     core.run("tenant create farm --user ann --edge shop").success();
     core.add_user("farm.bob", PASSWORD);
     run_as(&core, "ann", "acl allow farm.bob read shop.hono.telemetry.farm").success();
@@ -237,7 +250,21 @@ fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() 
     until("the reading has arrived", || core.run(read).out == "x\n");
     assert_eq!(["ann", "farm.bob"].map(|user| run_as(&core, user, read).out), ["", ""]);
     assert_ne!(run_as(&core, "ann", "acl allow farm.bob read shop.hono.telemetry.farm").code, Some(0));
-    until("the check reports it", || core.run("cluster status").out.contains("`tidemark tenant set farm --adopt`"));
+    let late = core.run("tenant set late --user ann");
+    assert!(late.err.contains("only with --adopt"), "{late:?}");
+    for line in ["moved", "late", "other"].map(|id| read.replace("farm", id)) {
+        until("the reading has arrived", || core.run(&line).out == "x\n");
+        assert_eq!(run_as(&core, "ann", &line).out, "", "{line}");
+    }
+    core.run("tenant set other --add-edge shop").fails_with("may have such a tenant of its own");
+    let report = "(farm at shop, late at shop, moved at shop); `tidemark tenant set farm --adopt`";
+    until("the check reports it", || core.run("cluster status").out.contains(report));
+    core.run("tenant set late --adopt").success();
+    core.run("tenant delete late").success();
+    assert!(!core.run("acl list").success().contains(".late"));
+    core.run("tenant delete moved --purge --yes").success();
+    assert!(!core.run("tenant describe moved").success().contains("shop"));
+    assert_eq!(core.run(&read.replace("farm", "moved")).success(), "x\n");
     assert_eq!(core.run("cluster status --check").code, Some(1));
     core.run("tenant set farm --adopt").success();
     assert_eq!(run_as(&core, "ann", read).success(), "x\n");

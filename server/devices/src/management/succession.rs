@@ -158,7 +158,7 @@ impl Call<'_> {
         }
         let existing = self.topics_among(&parts);
         // A purge leaves such a topic alone, because it may belong to a tenant that was created at the edge.
-        let is_unknown = |edge: &str| before.is_none() && remains.iter().all(|one| one.edge != edge);
+        let is_unknown = |edge: &str| remains.iter().all(|one| one.edge != edge);
         let is_of_edge = |name: &&str| {
             name.split_once('.').is_some_and(|(edge, _)| tenant.edges().contains(&edge) && is_unknown(edge))
         };
@@ -181,8 +181,10 @@ impl Call<'_> {
             (None, None) => return Ok(false),
         };
         if has_users && !is_adopted {
-            let next =
-                format!("`tidemark tenant delete {id} --purge` removes them, or add --adopt to give them to the user");
+            let also = if before.is_some() { " together with this tenant" } else { "" };
+            let next = format!(
+                "`tidemark tenant delete {id} --purge` removes them{also}, or add --adopt to give them to the user"
+            );
             return Err(Cause::Conflict.because(format!("{found}; {next}")));
         }
         Ok(!is_adopted)

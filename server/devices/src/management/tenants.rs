@@ -156,6 +156,9 @@ impl Call<'_> {
         })?;
         let warning = match items(&spec["trusted-ca"]).iter().any(|anchor| anchor["ocsp-revocation-enabled"] == true) {
             true => Some("the broker has no OCSP, so it refuses the certificates of a CA with ocsp-revocation-enabled"),
+            false if !tenant.clashes().is_empty() => Some(
+                "an edge has records of its own under this id, so the tenant's users get its topics only with --adopt",
+            ),
             false => spec.get("tracing").map(|_| "tracing is stored, but has no effect"),
         };
         Ok(done(is_new.then(|| format!("/v1/tenants/{id}")), warning))

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidemark_client::wire::tenancy::{TELEMETRY, Tenancy};
 use tidemark_server_gateway::LocalBroker;
 
-use super::{CLASHES, INHERITS, Registry, TENANT, Tenant, View, encode};
+use super::{CLASHES, Registry, TENANT, Tenant, View, encode};
 use crate::{
     config::TopicTemplate,
     error::{Cause, Result},
@@ -16,6 +16,7 @@ use crate::{
 /// An edge names this instead of ids that would take more bytes than these.
 const ANY: &str = "*";
 const IDS_BYTES_MAX: usize = 2048;
+const NAMED_MAX: usize = 10;
 
 /// At an edge, returns the ids whose topics have not come about through the core. Without a view, that may be any of them.
 pub(crate) fn own_ids(broker: &dyn LocalBroker, topics: &TopicTemplate, view: Option<View<'_>>) -> Vec<String> {
@@ -34,9 +35,7 @@ pub(crate) fn lacks_copies(broker: &dyn LocalBroker, topics: &TopicTemplate, edg
 /// Returns the row of a tenant whose id an edge has used for another.
 fn with_clash(tenant: &Tenant, edge: &str) -> Value {
     let mut row = tenant.row.clone();
-    if tenant.administrators().is_empty() {
-        row[INHERITS] = true.into();
-    } else if !tenant.clashes().contains(&edge) {
+    if !tenant.clashes().contains(&edge) {
         row[CLASHES] = [tenant.clashes(), vec![edge]].concat().into();
     }
     row
@@ -47,7 +46,7 @@ impl Registry {
     pub async fn separate_clashes(&self, topics: &TopicTemplate, edge: &str, ids: &[String]) -> Result {
         self.refresh().await?;
         let clashes = |tenant: &Tenant| {
-            tenant.edges().contains(&edge)
+            (tenant.tenancy(topics).sites.iter().any(|site| site == edge) || tenant.clashes().contains(&edge))
                 && ids.iter().any(|id| *id == tenant.id || id == ANY)
                 && lacks_copies(&*self.cluster.broker, topics, edge, &tenant.id)
         };
@@ -64,15 +63,17 @@ impl Registry {
         Ok(())
     }
 
-    /// Fails until an operator has decided about each clash.
+    /// Fails until an operator has decided about each clash that keeps users from an edge.
     pub(super) fn check_clashes(&self) -> Result {
-        let describe = |tenant: &Tenant| {
-            let (id, edge) = (&tenant.id, *tenant.clashes().first()?);
-            Some(Cause::Conflict.because(format!(
-                "the edge {edge} has records of its own under the id {id}; `tidemark tenant set {id} --adopt` gives them to the \
-                 tenant's users, or else delete the tenant here and choose another id"
-            )))
-        };
-        self.tenants().iter().find_map(|tenant| describe(tenant)).map_or(Ok(()), Err)
+        let describe = |tenant: &Tenant| format!("{} at {}", tenant.id, tenant.clashes().join(" and "));
+        let mut tenants = self.tenants();
+        tenants.retain(|tenant| !tenant.clashes().is_empty() && !tenant.administrators().is_empty());
+        let Some(id) = tenants.first().map(|tenant| &tenant.id) else { return Ok(()) };
+        let named = Vec::from_iter(tenants.iter().take(NAMED_MAX).map(|tenant| describe(tenant))).join(", ");
+        Err(Cause::Conflict.because(format!(
+            "edges have records of their own under the ids of {} of the tenants ({named}); `tidemark tenant set {id} --adopt` gives \
+             them to the users, but the edge's own devices can only log in if you delete the tenant here and choose another id",
+            tenants.len()
+        )))
     }
 }

@@ -53,7 +53,9 @@ impl Registry {
 
     /// Takes away all ACLs that these users may have got as administrators.
     pub async fn revoke_rights(&self, tenancy: &Tenancy, users: &[String]) -> Result {
-        let parts = Tenancy { has_plain_mqtt: true, sets_retention: true, ..tenancy.clone() }.parts();
+        let widest = Tenancy { has_plain_mqtt: true, sets_retention: true, ..tenancy.clone() };
+        // A tenant has had no sites while its only edge had a clash.
+        let parts = [widest.parts(), Tenancy { sites: Vec::new(), ..widest }.of_devices()].concat();
         let acls = users.iter().flat_map(|user| acls_of(user, &parts));
         self.delete_acls(acls.map(|acl| AclFilter::from(&acl)).collect()).await
     }
