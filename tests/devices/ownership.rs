@@ -226,7 +226,7 @@ fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() 
     let mut edge = with_ports(site("")).data(data.path()).start();
     cli(&edge, "tenant create farm").success();
     assert_eq!(Device::add(&edge, "farm pump").post(&edge), 202);
-    for id in ["moved", "late", "other"] {
+    for id in ["moved", "late", "other", "gone"] {
         cli(&edge, &format!("tenant create {id}")).success();
         assert_eq!(Device::add(&edge, &format!("{id} pump")).post(&edge), 202);
     }
@@ -237,6 +237,8 @@ fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() 
         "tenant create moved --user ann --edge shop --add-edge mill",
         "tenant set moved --remove-edge shop",
         "tenant create late --edge shop",
+        "tenant create gone --user ann --edge shop",
+        "tenant delete gone --purge --yes",
         "tenant create other --user ann --edge mill",
     ] {
         core.run(line).success();
@@ -252,10 +254,12 @@ fn a_tenant_that_an_offline_edge_has_created_gives_nothing_to_one_of_the_core() 
     assert_ne!(run_as(&core, "ann", "acl allow farm.bob read shop.hono.telemetry.farm").code, Some(0));
     let late = core.run("tenant set late --user ann");
     assert!(late.err.contains("only with --adopt"), "{late:?}");
-    for line in ["moved", "late", "other"].map(|id| read.replace("farm", id)) {
+    for line in ["moved", "late", "other", "gone"].map(|id| read.replace("farm", id)) {
         until("the reading has arrived", || core.run(&line).out == "x\n");
         assert_eq!(run_as(&core, "ann", &line).out, "", "{line}");
     }
+    until("the purge has ended", || core.run("tenant describe gone").code == Some(1));
+    core.run("tenant create gone --user ann --edge shop").fails_with("may have such a tenant of its own");
     core.run("tenant set other --add-edge shop").fails_with("may have such a tenant of its own");
     let report = "(farm at shop, late at shop, moved at shop); `tidemark tenant set farm --adopt`";
     until("the check reports it", || core.run("cluster status").out.contains(report));

@@ -12,7 +12,7 @@ use tidemark_messages::access::{AlterAccessRequest, REMOVE_TENANT};
 use tidemark_server_gateway::rows_under;
 
 use super::{
-    Registry, Remains, Tenant, View,
+    Registry, Remains, TENANT, Tenant, View,
     ownership::{PURGED, QUOTA, REMAINS},
 };
 use crate::{config::TopicTemplate, error::Result, schema::parse};
@@ -90,14 +90,21 @@ impl Registry {
                 }
                 let table = CompactedTable::new(self.cluster.client.clone(), &report, 0);
                 table.catch_up().await?;
-                if table.rows().get(&format!("{PURGED}{tenant}/{edge}")).is_none_or(|done| done != uid.as_bytes()) {
+                if table.rows().get(&format!("{PURGED}{tenant}/{edge}")).is_some_and(|done| done == uid.as_bytes()) {
+                    for name in topics.of_deleted(tenant).topics_at_site() {
+                        self.purge_topic(&format!("{edge}.{name}")).await?;
+                        self.purge_topic(&format!("{DOWN_PREFIX}{edge}.{name}")).await?;
+                    }
+                    tracing::info!(tenant, edge, "the edge has removed the records of the deleted tenant");
+                } else if table.rows().contains_key(&[TENANT, tenant].concat()) {
+                    tracing::warn!(
+                        tenant,
+                        edge,
+                        "the edge has a tenant of its own with this id, so it keeps its topics"
+                    );
+                } else {
                     continue;
                 }
-                for name in topics.of_deleted(tenant).topics_at_site() {
-                    self.purge_topic(&format!("{edge}.{name}")).await?;
-                    self.purge_topic(&format!("{DOWN_PREFIX}{edge}.{name}")).await?;
-                }
-                tracing::info!(tenant, edge, "the edge has removed the records of the deleted tenant");
             }
             let (key, row) = remains.row();
             self.own
