@@ -18,7 +18,7 @@ use tidemark_client::{
 use super::call::{self, Call};
 use crate::{
     error::Result,
-    registry::{Remains, TENANT, Tenant, resource_type},
+    registry::{Remains, TENANT, Tenant, possible_parts_of_devices, resource_type},
 };
 
 const SIZES_WITHIN: Duration = Duration::from_secs(5);
@@ -41,9 +41,7 @@ pub(super) struct Holdings {
 impl Call<'_> {
     /// Returns the parts that may exist under a name. Only a name without an owner, or a tenant's, has the prefixes.
     pub(super) fn parts_of(&self, tenancy: &Tenancy, has_prefixes: bool) -> Vec<Part> {
-        let widest = Tenancy { has_plain_mqtt: true, ..tenancy.clone() };
-        let local = Tenancy { sites: Vec::new(), ..widest.clone() };
-        let mut parts = [widest.of_devices(), local.of_devices()].concat();
+        let mut parts = possible_parts_of_devices(tenancy);
         if has_prefixes && !self.devices.cluster.broker.has_edge(&tenancy.name) {
             parts.extend(tenancy.prefixes());
         }

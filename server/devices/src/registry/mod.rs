@@ -23,7 +23,9 @@ pub(crate) use access::{Proof, WRONG_LOGIN, fingerprint};
 pub(crate) use belongings::{BYTE_RATES, quota_entity};
 pub(crate) use clashes::{lacks_copies, own_ids};
 pub(crate) use edit::NewDevice;
-pub(crate) use ownership::{ADMINISTRATORS, CLASHES, EDGES, FORMER_EDGES, INHERITS, REMAINS, Remains, SETS_RETENTION};
+pub(crate) use ownership::{
+    ADMINISTRATORS, CLASHES, EDGES, FORMER_EDGES, INHERITS, REMAINS, Remains, SETS_RETENTION, possible_parts_of_devices,
+};
 pub(crate) use rights::resource_type;
 pub(crate) use store::{Registry, View, encode};
 pub(crate) use tenant::AdapterType;

@@ -15,7 +15,7 @@
 //! ```
 
 use serde_json::Value;
-use tidemark_client::wire::tenancy::Tenancy;
+use tidemark_client::wire::tenancy::{Part, Tenancy};
 use tidemark_server_gateway::rows_under;
 
 use super::{DEVICE, Tenant, View};
@@ -93,6 +93,12 @@ impl Remains {
     pub fn row(&self) -> (String, Option<bytes::Bytes>) {
         (self.key(), super::encode(serde_json::json!({"uid": self.uid, "purges": self.purges})))
     }
+}
+
+/// Returns the parts that a tenant's devices may ever have had: also with plain MQTT, and also without its sites.
+pub(crate) fn possible_parts_of_devices(tenancy: &Tenancy) -> Vec<Part> {
+    let widest = Tenancy { has_plain_mqtt: true, ..tenancy.clone() };
+    [widest.of_devices(), Tenancy { sites: Vec::new(), ..widest }.of_devices()].concat()
 }
 
 impl Tenant {

@@ -5,7 +5,7 @@ use tidemark_client::{
     wire::tenancy::{DEAD_LETTER_PREFIX, Kind, Part, Right, Tenancy},
 };
 
-use super::Registry;
+use super::{Registry, possible_parts_of_devices};
 use crate::error::Result;
 
 pub(crate) fn resource_type(kind: Kind) -> ResourceType {
@@ -53,9 +53,9 @@ impl Registry {
 
     /// Takes away all ACLs that these users may have got as administrators.
     pub async fn revoke_rights(&self, tenancy: &Tenancy, users: &[String]) -> Result {
-        let widest = Tenancy { has_plain_mqtt: true, sets_retention: true, ..tenancy.clone() };
         // A tenant has had no sites while its only edge had a clash.
-        let parts = [widest.parts(), Tenancy { sites: Vec::new(), ..widest }.of_devices()].concat();
+        let of_devices = possible_parts_of_devices(&Tenancy { sets_retention: true, ..tenancy.clone() });
+        let parts = [tenancy.prefixes(), of_devices].concat();
         let acls = users.iter().flat_map(|user| acls_of(user, &parts));
         self.delete_acls(acls.map(|acl| AclFilter::from(&acl)).collect()).await
     }
