@@ -14,7 +14,12 @@ use super::{
     feed::after,
     outbox::{Outbox, Queued},
 };
-use crate::{former_rules::PartitionId, message, name, signal::WORK};
+use crate::{
+    former_rules::PartitionId,
+    message::{self, Serial},
+    name,
+    signal::WORK,
+};
 
 /// A partition without a leader gives its turn to others after this time.
 const TURN: Duration = Duration::from_secs(2);
@@ -114,13 +119,12 @@ impl Hub {
             }
             let is_wanted = |name| outbox.subscriptions.iter().any(|one| name::matches(&one.filter, name));
             let queued = record.filter(|guarded| message::name_of(&guarded.record).is_some_and(is_wanted));
-            let Ok(queued) = queued.map_or(Ok(None), |record| self.queued(partition, position, record)) else {
+            let serial = queued.and_then(|guarded| Serial::of(&guarded.record, self.run));
+            let Ok(queued) = queued.map_or(Ok(None), |record| self.queued(partition, position, record, serial)) else {
                 return false;
             };
             let queued = queued.filter(|queued| {
-                queued
-                    .serial
-                    .is_none_or(|serial| outbox.cursor.wants(serial, &queued.entry.message, &subscriber.identity))
+                serial.is_none_or(|serial| outbox.cursor.wants(serial, &queued.entry.message, &subscriber.identity))
             });
             let queued = queued.filter(|queued| {
                 outbox.terms(&subscriber.identity, queued).is_some_and(|terms| {

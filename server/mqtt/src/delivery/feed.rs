@@ -65,7 +65,7 @@ impl Hub {
         let lacks = |one: &Arc<Subscriber>| serial.is_none_or(|serial| one.outbox.lock().cursor.lacks(serial));
         let record = record.filter(|_| matching.iter().copied().flatten().any(lacks));
         let subscribers = matching.into_iter().flatten();
-        match record.map_or(Ok(None), |record| self.queued(partition, position, record)) {
+        match record.map_or(Ok(None), |record| self.queued(partition, position, record, serial)) {
             Ok(Some(queued)) => {
                 state.offers += 1;
                 subscribers.for_each(|subscriber| subscriber.offer(state.offers, &queued, is_scarce));

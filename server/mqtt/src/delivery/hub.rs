@@ -202,6 +202,7 @@ impl Hub {
         partition: PartitionId,
         position: Position,
         record: &GuardedRecord<'_>,
+        serial: Option<Serial>,
     ) -> std::result::Result<Option<Arc<Queued>>, OutOfMemory> {
         let payload = record.shared_value(&self.services.payloads, true)?;
         let Some(mut entry) = Entry::with_payload(&self.services, None, record, payload) else { return Ok(None) };
@@ -209,7 +210,6 @@ impl Hub {
         let size = if SharedValues::covers(entry.payload.size()) { entry.message.size() } else { entry.size() };
         // Without memory, each outbox still takes a few messages, so that no subscriber can stop the others.
         let _ = entry.memory.resize(&self.services.outboxes, size);
-        let serial = Serial::of(&record.record, self.run);
         Ok(Some(Arc::new(Queued { entry: Arc::new(entry), partition, position, serial, is_early: false })))
     }
 
