@@ -103,13 +103,13 @@ pub use producer::{
     RecordPosition, partition_by_key,
 };
 pub use queue::{ShareConsumer, ShareConsumerConfig};
-#[doc(hidden)]
-pub use reader::Damage;
 pub use reader::{
     Batch, BatchEvent, BatchReader, Bound, Cursor, Event, FetchLimits, Fetched, InvalidCursor, LogBounds, MissCause,
     Missed, Next, Order, Position, Reader, ReaderConfig, STREAMED_BATCH_BYTES_MAX, Start, Stored, StoredLimits,
     StoredPlace, TopicReader, TopicReaderConfig,
 };
+#[doc(hidden)]
+pub use reader::{Damage, FetchedRecords};
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
 pub use security::{HttpEndpoint, Login, Security, SettingError, TlsOptions};

@@ -19,6 +19,20 @@ pub struct Record {
     pub headers: Vec<Header>,
 }
 
+impl Record {
+    /// Takes the key, the value and the headers of a stored record, which must be a part of `bytes`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_content(&mut self, bytes: &Bytes, stored: &tidemark_record::Record<'_>) {
+        let owned = |part: &[u8]| bytes.slice_ref(part);
+        self.key = stored.key.map(owned);
+        self.value = stored.value.map(owned);
+        self.headers.clear();
+        self.headers.reserve_exact(stored.headers_count());
+        self.headers.extend(stored.headers().map(|one| Header { name: owned(one.name), value: one.value.map(owned) }));
+    }
+}
+
 /// One header of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {

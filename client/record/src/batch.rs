@@ -194,6 +194,16 @@ impl BatchHeader {
         self.last_offset().saturating_add(1)
     }
 
+    /// Returns the timestamp of a record in this batch.
+    #[doc(hidden)]
+    #[inline]
+    pub fn timestamp_of(&self, timestamp_delta: i64) -> i64 {
+        match self.attributes.timestamp_type() {
+            TimestampType::LogAppend => self.max_timestamp,
+            TimestampType::Create => self.base_timestamp.saturating_add(timestamp_delta),
+        }
+    }
+
     /// A frame that takes a Raft index and no offset. Kafka itself can write a control batch with count 0, so the last
     /// offset delta alone decides.
     pub fn is_internal(&self) -> bool {

@@ -7,7 +7,7 @@ use crate::{
     batch::HEADER_LEN,
     compression::{Compression, CompressionError},
     inflate::{INFLATED_BYTES_MAX, Inflater},
-    record::RecordError,
+    record::{Record, RecordError, Records},
     stream::StreamError,
     varint,
 };
@@ -108,6 +108,22 @@ impl BatchDecoder {
         Ok(())
     }
 
+    /// Passes the whole records that are decompressed already, while `visit` returns true. It gets each with the bytes of
+    /// which it is a part. Returns their size.
+    #[doc(hidden)]
+    pub fn pass_while(&mut self, mut visit: impl FnMut(&Bytes, &Record<'_>) -> bool) -> usize {
+        let mut records = Records::new(&self.buffer, self.count - self.index);
+        let mut passed = 0;
+        while let Some(Ok(record)) = records.next()
+            && visit(&self.buffer, &record)
+        {
+            passed = self.buffer.len() - records.bytes_left();
+            self.index += 1;
+        }
+        self.buffer.advance(passed);
+        passed
+    }
+
     /// Estimates the memory for decompression that the decoder holds.
     pub fn memory_bytes(&self) -> usize {
         self.input.as_ref().map_or(0, |input| input.memory_bytes() + PIECE_BYTES)
@@ -153,7 +169,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{BatchBuilder, Records};
+    use crate::BatchBuilder;
 
     fn batch(codec: Compression, sizes: &[usize]) -> Bytes {
         let mut builder = BatchBuilder::new().compression(codec, None);

@@ -59,6 +59,12 @@ impl<'a> Record<'a> {
         (0..self.headers_count).map_while(move |_| read_header(&mut rest))
     }
 
+    #[doc(hidden)]
+    pub fn headers_count(&self) -> usize {
+        self.headers_count as usize
+    }
+
+    #[inline]
     fn read(body: &'a [u8]) -> Option<Self> {
         let (_attributes, mut rest) = body.split_first()?;
         let timestamp_delta = varint::read_i64(&mut rest)?;
@@ -85,6 +91,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Option<Header<'a>> {
 }
 
 /// Reads nullable bytes. The outer `None` means that the input is malformed, and the inner one means null.
+#[inline]
 fn read_bytes<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint::read_i32(rest)?;
     if length < 0 {
@@ -133,6 +140,12 @@ impl<'a> Records<'a> {
         if self.rest.is_empty() { Ok(()) } else { Err(RecordError::Trailing { bytes: self.rest.len() }) }
     }
 
+    /// Returns the size of the records that are not read yet.
+    pub(crate) fn bytes_left(&self) -> usize {
+        self.rest.len()
+    }
+
+    #[inline]
     fn read(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(varint::read_i32(&mut self.rest)?).ok()?;
         let (body, after) = self.rest.split_at_checked(length)?;
@@ -144,6 +157,7 @@ impl<'a> Records<'a> {
 impl<'a> Iterator for Records<'a> {
     type Item = Result<Record<'a>, RecordError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.index >= self.count {
             return None;

@@ -1,5 +1,7 @@
 //! Reads and incrementally changes the configs of topics, brokers and groups.
 
+use std::collections::HashMap;
+
 use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest,
     describe_configs_request::DescribeConfigsResource,
@@ -11,7 +13,15 @@ use super::{
     Admin, Outcomes,
     admin::{in_order, outcome, text},
 };
-use crate::{ClientError, connection::Connection, error::Subject};
+use crate::{
+    ClientError,
+    connection::Connection,
+    error::Subject,
+    wire::payload::{self, PayloadSettings},
+};
+
+/// Each topic can have a `.proto` file of 32 kB.
+const TOPICS_PER_REQUEST: usize = 200;
 
 /// A resource that has configs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -162,6 +172,28 @@ impl Admin {
         let described =
             self.describe_config(&Target::of(&ConfigResource::Topic(topic.to_owned())), Some(names)).await?.pop();
         described.map_or(Ok(Vec::new()), |(_, entries)| entries)
+    }
+
+    /// Returns what each topic says about its payloads, in their order. A topic that cannot be described says nothing: Tidemark
+    /// shows these settings to every reader, and other brokers do not have them.
+    #[doc(hidden)]
+    pub async fn describe_payloads(&self, topics: &[String]) -> Result<Vec<PayloadSettings>, ClientError> {
+        let resource = |topic: &String| {
+            DescribeConfigsResource::default()
+                .with_resource_type(ConfigResource::Topic(String::new()).kind())
+                .with_resource_name(text(topic))
+                .with_configuration_keys(Some(payload::KEYS.map(text).into()))
+        };
+        let mut found = HashMap::new();
+        for some in topics.chunks(TOPICS_PER_REQUEST) {
+            let build = |_| DescribeConfigsRequest::default().with_resources(some.iter().map(resource).collect());
+            let call = || async { self.connection_for(&ConfigResource::Broker(None)).await?.call(build).await };
+            for result in self.with_retries(call).await?.results {
+                let value = |key: &str| result.configs.iter().find(|entry| *entry.name == *key)?.value.as_deref();
+                found.insert(result.resource_name.to_string(), PayloadSettings::from_fn(value));
+            }
+        }
+        Ok(topics.iter().map(|topic| found.get(topic).cloned().unwrap_or_default()).collect())
     }
 
     /// All configs of a group, which need not exist.

@@ -23,7 +23,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct NewRoute {
     /// The name.
     pub name: String,
-    /// The topic that is read.
+    /// The topic that is read, or a pattern with `*`, which needs feature level 3.
     pub source: String,
     /// The topic that is written. It must exist.
     pub target: String,

@@ -1,7 +1,9 @@
 //! Turns a stored batch into records, one at a time. `tidemark_record::decoder` decompresses them.
 
+use std::ops::Range;
+
 use bytes::Bytes;
-use tidemark_record::{BatchDecoder, BatchHeader, RecordHead, Records, TimestampType, inflate::INFLATED_BYTES_MAX};
+use tidemark_record::{BatchDecoder, BatchHeader, RecordHead, Records, inflate::INFLATED_BYTES_MAX};
 
 use super::Batch;
 use crate::record::{Header, Record};
@@ -24,6 +26,17 @@ impl Upcoming {
     }
 }
 
+/// What [`BatchRecords::lend`] has passed.
+#[derive(Debug, Default)]
+pub(super) struct Lent {
+    pub bytes: usize,
+    /// The offset after the last record, or 0.
+    pub next_offset: i64,
+    pub has_later_record: bool,
+    /// Whether the visitor wants no more for now.
+    pub is_stopped: bool,
+}
+
 /// The remaining records of a batch. An error describes the damage.
 #[derive(Debug)]
 pub(super) struct BatchRecords {
@@ -42,10 +55,7 @@ impl BatchRecords {
         let head = self.decoder.peek().map_err(|cause| cause.to_string())?;
         Ok(head.map(|head| Upcoming {
             offset: self.header.base_offset.saturating_add(i64::from(head.offset_delta)),
-            timestamp_ms: match self.header.attributes.timestamp_type() {
-                TimestampType::LogAppend => self.header.max_timestamp,
-                TimestampType::Create => self.header.base_timestamp.saturating_add(head.timestamp_delta),
-            },
+            timestamp_ms: self.header.timestamp_of(head.timestamp_delta),
             head,
         }))
     }
@@ -62,14 +72,41 @@ impl BatchRecords {
             return Err(format!("the record at offset {offset} is malformed"));
         };
         // A stored header can have 2 bytes, which is far less than it needs in memory.
-        if record.headers().nth(INFLATED_BYTES_MAX / size_of::<Header>()).is_some() {
+        if record.headers_count() > INFLATED_BYTES_MAX / size_of::<Header>() {
             return Err(format!("the record at offset {offset} has too many headers"));
         }
-        let owned = |part: &[u8]| bytes.slice_ref(part);
-        let headers =
-            record.headers().map(|header| Header { name: owned(header.name), value: header.value.map(owned) });
-        let (key, value) = (record.key.map(owned), record.value.map(owned));
-        Ok(Record { offset, timestamp_ms, key, value, headers: headers.collect() })
+        let mut taken = Record { offset, timestamp_ms, key: None, value: None, headers: Vec::new() };
+        taken.set_content(&bytes, &record);
+        Ok(taken)
+    }
+
+    /// Passes the records that are decompressed already, and shows those in the ranges to `visit`. It ends before anything
+    /// unusual, which [`Self::peek`] and [`Self::take`] then handle.
+    pub fn lend(
+        &mut self,
+        offsets: &Range<i64>,
+        timestamps: Option<&Range<i64>>,
+        mut visit: impl FnMut(&Record) -> bool,
+    ) -> Lent {
+        const HEADERS_MAX: usize = 1024;
+        let header = self.header;
+        let mut lent = Lent::default();
+        let mut shown = Record { offset: 0, timestamp_ms: 0, key: None, value: None, headers: Vec::new() };
+        lent.bytes = self.decoder.pass_while(|bytes, record| {
+            shown.offset = header.base_offset.saturating_add(record.offset_delta.into());
+            if lent.is_stopped || shown.offset >= offsets.end || record.headers_count() > HEADERS_MAX {
+                return false;
+            }
+            lent.next_offset = lent.next_offset.max(shown.offset + 1);
+            shown.timestamp_ms = header.timestamp_of(record.timestamp_delta);
+            lent.has_later_record |= timestamps.is_some_and(|wanted| shown.timestamp_ms >= wanted.end);
+            if shown.offset >= offsets.start && timestamps.is_none_or(|wanted| wanted.contains(&shown.timestamp_ms)) {
+                shown.set_content(bytes, record);
+                lent.is_stopped = !visit(&shown);
+            }
+            true
+        });
+        lent
     }
 
     /// Returns the next record at or after `offset_min`.

@@ -19,7 +19,7 @@ use crate::{
     admin::{OffsetSpec, list_offset},
     cluster::{Cluster, Creation, Purpose, TopicMetadata},
     error::Subject,
-    wire::{wanted_keys, wanted_keys::WantedKeys},
+    wire::{wanted_keys, wanted_keys::WantedKeys, wanted_records, wanted_records::WantedRecords},
 };
 
 /// The first versions of Fetch with the current and with the last fetched leader epoch.
@@ -37,8 +37,22 @@ pub(crate) struct FetchPosition {
     pub(crate) offset: i64,
     /// A leader epoch in which the log reached the offset.
     pub(crate) epoch: Option<i32>,
-    /// They are the same for all partitions of a request.
+    /// This is the same for all partitions of a request.
+    pub(crate) wanted: Option<Arc<Wanted>>,
+}
+
+/// What lets a Tidemark broker leave records out.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Wanted {
     pub(crate) keys: Option<Arc<WantedKeys>>,
+    pub(crate) records: Option<WantedRecords>,
+}
+
+impl Wanted {
+    fn tagged_fields(&self) -> impl Iterator<Item = (i32, bytes::Bytes)> {
+        let keys = self.keys.iter().map(|keys| (wanted_keys::TAG, keys.encode()));
+        keys.chain(self.records.iter().map(|records| (wanted_records::TAG, records.encode())))
+    }
 }
 
 /// One fetch; see [`Client::fetch_once`](crate::Client::fetch_once).
@@ -70,7 +84,7 @@ async fn from_leader(
     limits: &FetchLimits,
 ) -> Result<Fetched, ReadError> {
     let (leader, topic) = cluster.leader(topic, partition, Creation::Never).await?;
-    let place = FetchPosition { topic, partition, offset, epoch: None, keys: None };
+    let place = FetchPosition { topic, partition, offset, epoch: None, wanted: None };
     let mut response = fetch_from(cluster, leader, std::slice::from_ref(&place), limits, limits.bytes_max).await?;
     response.pop().unwrap_or_else(|| Err(place.left_out().into()))
 }
@@ -105,8 +119,8 @@ pub(super) async fn fetch_data(
 ) -> Result<Vec<Option<PartitionData>>, ClientError> {
     let build = |version| {
         let request = request(places, limits, partition_bytes_max, checks_epochs.then_some(version));
-        let keys = places.iter().take(1).flat_map(|first| &first.keys).filter(|_| version >= TAGS_SINCE);
-        request.with_unknown_tagged_fields(keys.map(|keys| (wanted_keys::TAG, keys.encode())).collect())
+        let wanted = places.iter().take(1).flat_map(|first| &first.wanted).filter(|_| version >= TAGS_SINCE);
+        request.with_unknown_tagged_fields(wanted.flat_map(|wanted| wanted.tagged_fields()).collect())
     };
     let response = fetched_from(cluster, leader, limits.wait_max, build).await?;
     if let Some(error) = KafkaError::from_code(response.error_code) {

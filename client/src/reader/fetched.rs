@@ -66,6 +66,24 @@ pub struct Damage {
     pub error: ReadError,
 }
 
+/// The records of a fetch, which are decompressed one by one.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct FetchedRecords {
+    fetched: Fetched,
+    /// The number of the batch that is being decoded.
+    batch: usize,
+    current: Option<BatchRecords>,
+}
+
+impl Iterator for FetchedRecords {
+    type Item = Result<Record, ReadError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.fetched.next_record(&mut self.batch, &mut self.current).map(|next| next.map_err(|damage| damage.error))
+    }
+}
+
 impl Fetched {
     /// Returns the producer id and the first offset of each aborted transaction that reaches into a fetch with
     /// `read_committed`.
@@ -106,22 +124,35 @@ impl Fetched {
     /// Like [`Self::records`], but goes on with the next batch after one that cannot be decoded.
     #[doc(hidden)]
     pub fn records_past_damage(&self) -> impl Iterator<Item = Result<Record, Damage>> + '_ {
-        let (mut batches, mut current) = (self.batches.as_slice(), None);
-        std::iter::from_fn(move || {
-            while let [batch, rest @ ..] = batches {
-                let records = current.get_or_insert_with(|| BatchRecords::new(batch, self.inflated_bytes_max));
-                match records.as_mut().map_err(std::mem::take).and_then(|records| records.next_from(self.offset)) {
-                    Ok(Some(record)) => return Some(Ok(record)),
-                    Ok(None) => (batches, current) = (rest, None),
-                    Err(cause) => {
-                        (batches, current) = (rest, None);
-                        let offsets = batch.header.base_offset..batch.header.next_offset();
-                        return Some(Err(Damage { error: self.damaged(offsets.start, cause), offsets }));
-                    }
-                }
+        let mut batch = 0;
+        let mut current = None;
+        std::iter::from_fn(move || self.next_record(&mut batch, &mut current))
+    }
+
+    /// Like [`Self::records`], for a caller that keeps the iterator.
+    #[doc(hidden)]
+    pub fn into_stream(self) -> FetchedRecords {
+        FetchedRecords { fetched: self, batch: 0, current: None }
+    }
+
+    fn next_record(&self, number: &mut usize, current: &mut Option<BatchRecords>) -> Option<Result<Record, Damage>> {
+        while let Some(batch) = self.batches.get(*number) {
+            let records = match current {
+                Some(records) => Ok(records),
+                None => BatchRecords::new(batch, self.inflated_bytes_max).map(|records| current.insert(records)),
+            };
+            let next = records.and_then(|records| records.next_from(self.offset));
+            if let Ok(Some(record)) = next {
+                return Some(Ok(record));
             }
-            None
-        })
+            *number += 1;
+            *current = None;
+            if let Err(cause) = next {
+                let offsets = batch.header.base_offset..batch.header.next_offset();
+                return Some(Err(Damage { error: self.damaged(offsets.start, cause), offsets }));
+            }
+        }
+        None
     }
 
     /// All records at once.

@@ -19,7 +19,7 @@ impl Client {
         let places: Vec<FetchPosition> = partitions
             .iter()
             .map(|place| FetchPosition {
-                keys: None,
+                wanted: None,
                 topic: place.topic.clone(),
                 partition: place.partition,
                 offset: place.offset,

@@ -38,9 +38,9 @@ pub use cursor::{Cursor, InvalidCursor, Position};
 pub use decode::STREAMED_BATCH_BYTES_MAX;
 pub(crate) use fetch::fetch_once;
 use fetch::{FetchPosition, fetch_from};
-#[doc(hidden)]
-pub use fetched::Damage;
 pub use fetched::{Batch, Fetched};
+#[doc(hidden)]
+pub use fetched::{Damage, FetchedRecords};
 pub use limits::FetchLimits;
 pub use missed::{MissCause, Missed};
 pub use reader::{Reader, ReaderConfig, Start};

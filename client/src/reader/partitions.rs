@@ -31,7 +31,7 @@ pub(crate) async fn fetch_partitions(
                 Ok((leader, topic)) => {
                     let (found, places) = by_leader.entry(leader).or_default();
                     found.push(at);
-                    places.push(FetchPosition { topic, partition, offset, epoch: None, keys: None });
+                    places.push(FetchPosition { topic, partition, offset, epoch: None, wanted: None });
                 }
                 Err(error) => *outcome = Some(Err(error.into())),
             }

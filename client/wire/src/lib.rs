@@ -36,6 +36,8 @@ pub mod newest;
 #[doc(hidden)]
 pub mod own_message;
 pub mod own_topics;
+#[doc(hidden)]
+pub mod payload;
 pub mod progress;
 pub mod queue;
 #[doc(hidden)]
@@ -44,6 +46,8 @@ pub mod queue_links;
 mod response;
 pub mod retries;
 pub mod route;
+#[doc(hidden)]
+pub mod route_sources;
 pub mod scram;
 mod sealer;
 mod secret;
@@ -63,7 +67,11 @@ pub mod topic_pattern;
 pub mod undo;
 pub mod wanted_keys;
 #[doc(hidden)]
+pub mod wanted_records;
+#[doc(hidden)]
 pub mod whole_queue;
+#[doc(hidden)]
+pub mod zone;
 
 pub use call::{AnswerError, Call, decode_answer, encode_request};
 pub use fields::TOPIC_NAME_LEN_MAX;

@@ -21,7 +21,7 @@ fields! {
         action: i8,
         /// The name of the route.
         name: String,
-        /// The topic that is read.
+        /// The topic that is read, or a pattern with `*`.
         source: String,
         /// The topic that is written.
         target: String,
@@ -74,7 +74,7 @@ fields! {
     DescribedRoute {
         /// The name.
         name: String,
-        /// The topic that is read.
+        /// The topic that is read, or a pattern with `*`.
         source: String,
         /// The topic that is written.
         target: String,
@@ -96,7 +96,8 @@ fields! {
         note: Option<String>,
         /// The offsets that the source deleted before the route had read them.
         missed_offsets: i64,
-        /// The committed position in each partition. The list is empty until the route has started on its broker.
+        /// The committed position in each partition, or for a pattern the sum of them all. The list is empty until the
+        /// route has started on its broker.
         positions: Vec<RouteOffset>,
         /// The further clauses of the query.
         options: Vec<RouteOption> [since 1],
@@ -104,13 +105,38 @@ fields! {
         late_records: i64 [since 1],
         /// The records that were left out, because the memory for open windows was full.
         records_without_room: i64 [since 1],
+        /// The topics that a pattern matches.
+        #[doc(hidden)]
+        topics: Vec<RouteTopic> [since 2],
+    }
+
+    /// A topic that a route reads.
+    #[doc(hidden)]
+    RouteTopic {
+        /// The name.
+        name: String,
+        /// The committed position in each partition.
+        positions: Vec<RouteOffset>,
     }
 }
 
 exchanges! {
     30050 "AlterRoute" up to 1: AlterRouteRequest => AlterRouteResponse;
-    30051 "DescribeRoutes" up to 1: DescribeRoutesRequest => DescribeRoutesResponse;
+    30051 "DescribeRoutes" up to 2: DescribeRoutesRequest => DescribeRoutesResponse;
 }
 
 /// Key, first and last version of each request.
-pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterRouteRequest::KEY, 0, 1), (DescribeRoutesRequest::KEY, 0, 1)];
+pub const VERSIONS: [(i16, i16, i16); 2] = [(AlterRouteRequest::KEY, 0, 1), (DescribeRoutesRequest::KEY, 0, 2)];
+
+#[doc(hidden)]
+impl DescribedRoute {
+    pub fn option(&self, name: &str) -> Option<&str> {
+        self.options.iter().find(|option| option.name == name).map(|option| option.text.as_str())
+    }
+
+    /// Returns each topic that is read, with its positions.
+    pub fn sources(&self) -> impl Iterator<Item = (&str, &[RouteOffset])> {
+        let own = (!crate::topic_pattern::is_pattern(&self.source)).then_some((&*self.source, &*self.positions));
+        own.into_iter().chain(self.topics.iter().map(|topic| (&*topic.name, &*topic.positions)))
+    }
+}

@@ -1,8 +1,11 @@
 //! The encoding of the footer that ends a slice. Brokers write and read it, and `tidemark backup verify` reads it too.
 //!
 //! ```text
-//! version, topic id, partition, first offset, two times of the row | chunks | aborted transactions | size, CRC
+//! version, topic id, partition, first offset, two times of the row | chunks | index | aborted transactions | size, CRC
 //! ```
+//!
+//! Only version 1 has an index. Its hashes of keys lie between the batches and the footer, and count among the row's
+//! `footer_bytes`.
 
 use std::ops::Range;
 
@@ -12,9 +15,8 @@ use tidemark_record::{
 };
 use uuid::Uuid;
 
-use crate::slice::Slice;
+use crate::{payload::ClockId, slice::Slice, zone::Zone};
 
-const VERSION: u8 = 0;
 /// The footer ends with its size and its checksum.
 pub const TRAILER_BYTES: u64 = 8;
 
@@ -29,6 +31,38 @@ pub struct ChunkInfo {
     pub crc: u32,
 }
 
+/// What lets a reader skip chunks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SliceIndex {
+    pub keys_bytes: u32,
+    pub keys_crc: u32,
+    /// Says which times the zones have.
+    pub clock: ClockId,
+    /// One for each chunk.
+    pub zones: Vec<Zone>,
+}
+
+impl SliceIndex {
+    /// Whether the bytes after the batches begin with the intact hashes.
+    pub fn has_keys_in(&self, bytes: &[u8]) -> bool {
+        bytes.get(..self.keys_bytes as usize).is_some_and(|keys| extend_checksum(0, keys) == self.keys_crc)
+    }
+
+    fn read(fields: &mut FieldReader<'_>, chunks: &[ChunkInfo]) -> Option<Self> {
+        let mut index = Self {
+            keys_bytes: fields.uint()?,
+            keys_crc: fields.uint()?,
+            clock: ClockId(fields.uint()?),
+            zones: Vec::new(),
+        };
+        for chunk in chunks {
+            let words = (0..Zone::WORDS).map(|_| Some(fields.long()? as u64)).collect::<Option<Vec<_>>>()?;
+            index.zones.push(Some(Zone::from_words(words.as_array()?)).filter(|zone| zone.end == chunk.end)?);
+        }
+        Some(index)
+    }
+}
+
 /// The fields of a footer.
 #[derive(Debug)]
 pub struct StoredFooter {
@@ -38,6 +72,7 @@ pub struct StoredFooter {
     pub retention_from_ms: i64,
     pub stamped_ms: i64,
     pub chunks: Vec<ChunkInfo>,
+    pub index: Option<SliceIndex>,
     /// Each has a producer id, its first and its last offset, and the last stable offset after it.
     pub aborted: Vec<[i64; 4]>,
 }
@@ -53,7 +88,7 @@ impl StoredFooter {
 
     pub fn encode(&self) -> Vec<u8> {
         let mut out = FieldWriter::default();
-        out.byte(VERSION);
+        out.byte(self.index.is_some().into());
         out.uuid(&self.topic_id);
         out.int(self.partition);
         out.long(self.start);
@@ -65,6 +100,10 @@ impl StoredFooter {
             out.long(chunk.max_timestamp);
             out.uint(chunk.crc);
         });
+        if let Some(index) = &self.index {
+            [index.keys_bytes, index.keys_crc, index.clock.0].into_iter().for_each(|value| out.uint(value));
+            index.zones.iter().flat_map(Zone::to_words).for_each(|word| out.long(word as i64));
+        }
         for value in self.aborted.as_flattened() {
             out.long(*value);
         }
@@ -74,11 +113,14 @@ impl StoredFooter {
         bytes
     }
 
-    /// Returns `None` if the bytes are damaged.
+    /// Reads the footer at the end of the bytes. Returns `None` if it is damaged or cut.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let size = u32::from_be_bytes(*bytes.last_chunk::<{ TRAILER_BYTES as usize }>()?.first_chunk()?);
+        let bytes = &bytes[bytes.len().checked_sub(size as usize)?..];
         let (body, _) =
             bytes.split_last_chunk().filter(|(body, crc)| extend_checksum(0, body).to_be_bytes() == **crc)?;
-        let mut fields = FieldReader::new(body.split_last_chunk::<4>()?.0.strip_prefix(&[VERSION])?);
+        let mut fields = FieldReader::new(body.split_last_chunk::<4>()?.0);
+        let version = fields.byte().filter(|version| *version <= 1)?;
         let mut position = 0_u32;
         let mut footer = Self {
             topic_id: fields.uuid()?,
@@ -91,8 +133,12 @@ impl StoredFooter {
                 position = bytes.end;
                 Some(ChunkInfo { bytes, end: fields.long()?, max_timestamp: fields.long()?, crc: fields.uint()? })
             })?,
+            index: None,
             aborted: Vec::new(),
         };
+        if version == 1 {
+            footer.index = Some(SliceIndex::read(&mut fields, &footer.chunks)?);
+        }
         while !fields.is_empty() {
             footer.aborted.push([fields.long()?, fields.long()?, fields.long()?, fields.long()?]);
         }

@@ -1,8 +1,14 @@
 //! Patterns for the names of topics, in which a `*` stands for any characters.
 
+/// Whether a name has a `*`. No topic has one.
+#[doc(hidden)]
+pub fn is_pattern(name: &str) -> bool {
+    name.contains('*')
+}
+
 /// Whether a name matches a pattern.
 pub fn matches(pattern: &str, name: &str) -> bool {
-    if !pattern.contains('*') {
+    if !is_pattern(pattern) {
         return pattern == name;
     }
     let mut pieces = pattern.split('*');

@@ -5,7 +5,10 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::requests::{FetchKind, Request};
-use crate::{Client, FetchLimits, Fetched, KafkaError, Missed, Position, ReadError, wire::wanted_keys::WantedKeys};
+use crate::{
+    Client, FetchLimits, Fetched, KafkaError, Missed, Position, ReadError, reader::fetch::Wanted,
+    wire::wanted_keys::WantedKeys,
+};
 
 /// What a [`BatchReader`] has found in one partition.
 #[derive(Debug, Clone)]
@@ -61,7 +64,7 @@ pub struct BatchReader {
     pub(super) counter: u64,
     pub(super) last_fetch_time: Duration,
     pub(super) interrupts_waits: bool,
-    pub(super) keys: Option<Arc<WantedKeys>>,
+    pub(super) wanted: Option<Arc<Wanted>>,
 }
 
 /// A topic and a partition.
@@ -107,7 +110,7 @@ impl BatchReader {
             counter: 0,
             last_fetch_time: Duration::ZERO,
             interrupts_waits: false,
-            keys: None,
+            wanted: None,
         }
     }
 
@@ -126,7 +129,11 @@ impl BatchReader {
     /// Lets a Tidemark broker leave out the records with other keys, from the next request on. Any broker may still send
     /// them. The batches are then no longer those that are stored.
     pub fn set_keys(&mut self, keys: Option<Arc<WantedKeys>>) {
-        self.keys = keys;
+        self.set_wanted(Wanted { keys, records: None });
+    }
+
+    pub(in crate::reader) fn set_wanted(&mut self, wanted: Wanted) {
+        self.wanted = (wanted.keys.is_some() || wanted.records.is_some()).then(|| Arc::new(wanted));
     }
 
     /// Adds a partition, or moves its position and discards what was fetched for it.

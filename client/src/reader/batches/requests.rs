@@ -100,11 +100,11 @@ impl BatchReader {
     fn start_fetch(&mut self, leader: i32, kind: FetchKind, slots: Vec<(usize, Arc<TopicMetadata>)>) {
         let place = |(at, topic): &(usize, Arc<TopicMetadata>)| {
             let (partition, position) = (self.slots[*at].key.1, self.slots[*at].position);
-            // The other readers of a shared fetch may want other keys.
-            let keys = self.keys.clone().filter(|_| kind != FetchKind::SharedWait);
+            // The other readers of a shared fetch may want other records.
+            let wanted = self.wanted.clone().filter(|_| kind != FetchKind::SharedWait);
             FetchPosition {
                 topic: Arc::clone(topic),
-                keys,
+                wanted,
                 partition,
                 offset: position.offset,
                 epoch: position.leader_epoch,

@@ -50,6 +50,7 @@ fn settings(random: &mut Random, world: &World) -> TopicReaderConfig {
     let memory_bytes = random.pick(&[1, 3000, 50_000, 32 << 20]);
     TopicReaderConfig {
         keys: None,
+        records: None,
         partitions: random.one_in(5).then(|| (0..world.logs().len() as i32).step_by(2).collect()),
         from: if random.one_in(2) { Bound::Earliest } else { random.pick(&from) },
         to: if follows || random.one_in(2) { Bound::Latest } else { random.pick(&to) },

@@ -14,8 +14,7 @@ impl TopicReader {
             let (partition, isolation) = (event.partition(), self.config.isolation);
             let Some(at) = self.merge.index_of(partition) else { continue };
             // The start of the log may move between its lookup and the first fetch.
-            let is_at_start =
-                self.config.from == Bound::Earliest && self.config.last.is_none() && !self.progress.has_begun;
+            let is_at_start = self.config.is_from_earliest() && self.config.last.is_none() && !self.progress.has_begun;
             match event {
                 BatchEvent::Missed(missed) if missed.cause == MissCause::Recreated => self.begin_again(missed, next),
                 BatchEvent::Missed(missed) => self.change(at, |lane| {
@@ -80,7 +79,7 @@ impl TopicReader {
             if std::mem::take(&mut lane.must_seek) {
                 self.batches.seek(&self.topic, lane.partition, lane.scan.position);
             }
-            if lane.scan.has_later_record
+            if (lane.scan.has_later_record || self.config.is_by_payload())
                 && let (true, Bound::Timestamp(end_ms)) = (self.config.follows, &self.config.to)
                 && lane.state() == State::Idle
                 && self.client.environment().now_ms() >= *end_ms

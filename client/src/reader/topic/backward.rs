@@ -49,7 +49,7 @@ impl Lane {
         self.restart(Position { offset: self.offsets.start, leader_epoch: None, ..self.scan.position });
     }
 
-    pub(super) fn decode_backward(&mut self, step: &mut Step<'_>) -> Result<(), Damage> {
+    pub(super) fn decode_backward(&mut self, step: &mut Step<'_, '_>) -> Result<(), Damage> {
         let Some(backward) = &mut self.backward else { return Ok(()) };
         let (room, known) = (step.room, backward.found.len());
         step.takes_first = true;

@@ -2,7 +2,10 @@
 
 use std::{ops::Range, sync::Arc};
 
-use crate::{Cursor, Isolation, wire::wanted_keys::WantedKeys};
+use crate::{
+    Cursor, Isolation,
+    wire::{payload::ClockId, wanted_keys::WantedKeys, wanted_records::WantedRecords},
+};
 
 /// One end of a range. It is resolved in each partition when the reader opens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,6 +73,10 @@ pub struct TopicReaderConfig {
     pub reads_ahead: bool,
     /// Lets a Tidemark broker leave out the records with other keys. The reader may still return them. Default none.
     pub keys: Option<Arc<WantedKeys>>,
+    /// The same for times and latest values. A range of timestamps needs none. With the clock of the payloads, the
+    /// times in the bounds are theirs, and the caller selects the records.
+    #[doc(hidden)]
+    pub records: Option<WantedRecords>,
 }
 
 impl Default for TopicReaderConfig {
@@ -86,6 +93,7 @@ impl Default for TopicReaderConfig {
             fetch_bytes: 4 << 20,
             reads_ahead: true,
             keys: None,
+            records: None,
         }
     }
 }
@@ -94,10 +102,27 @@ impl TopicReaderConfig {
     /// Returns the timestamps that the range selects, unless it selects all.
     pub fn timestamps(&self) -> Option<Range<i64>> {
         match (&self.from, &self.to) {
+            _ if self.is_by_payload() => None,
             (Bound::Timestamp(from), Bound::Timestamp(to)) => Some(*from..*to),
             (_, Bound::Timestamp(to)) => Some(i64::MIN..*to),
             _ => None,
         }
+    }
+
+    /// Returns what the reader asks of a broker besides keys.
+    pub(super) fn wanted_records(&self) -> Option<WantedRecords> {
+        let of_timestamps = |times| WantedRecords { times: Some(times), ..WantedRecords::default() };
+        self.timestamps().map(of_timestamps).or_else(|| self.records.clone())
+    }
+
+    /// Whether the times in the bounds are those in the payloads. The caller must then select the records by them.
+    pub(super) fn is_by_payload(&self) -> bool {
+        self.records.as_ref().is_some_and(|wanted| wanted.clock != ClockId::TIMESTAMP)
+    }
+
+    /// Whether the range begins wherever the log does.
+    pub(super) fn is_from_earliest(&self) -> bool {
+        self.from == Bound::Earliest || self.is_by_payload() && matches!(self.from, Bound::Timestamp(_))
     }
 
     /// Whether the bounds are in the wrong order, so that the range is empty whatever the topic holds.

@@ -165,7 +165,7 @@ impl Lane {
     }
 
     /// Decodes the next window of records. The lane must have none.
-    pub fn decode(&mut self, topic: &str, step: &mut Step<'_>) {
+    pub fn decode(&mut self, topic: &str, step: &mut Step<'_, '_>) {
         let is_expected = self.head.take().is_some();
         let decoded = if self.backward.is_some() {
             self.decode_backward(step)

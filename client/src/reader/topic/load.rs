@@ -9,13 +9,13 @@ use tokio::{
 };
 
 use super::{
-    Next, Order, TopicReader,
+    Bound, Next, Order, TopicReader,
     lane::{Lane, State},
-    scan::Step,
+    scan::{Step, Visitor},
 };
 use crate::{
     FetchLimits, ReadError,
-    reader::{SharedReads, batches::FetchKind},
+    reader::{SharedReads, batches::FetchKind, fetch::Wanted},
 };
 
 /// How often a reader that follows a whole topic looks for new partitions.
@@ -66,6 +66,18 @@ impl TopicReader {
     /// # Errors
     /// As [`Self::next`].
     pub fn load(&mut self) -> BoxFuture<'_, Result<(), ReadError>> {
+        self.load_or_lend(None)
+    }
+
+    /// Like [`Self::load`], but a reader in [`Order::Arrival`] passes the records that it decodes to `visit`, until that
+    /// returns false. They then count as returned. This is several times faster than taking them one by one.
+    #[doc(hidden)]
+    pub fn lend<'a>(&'a mut self, visit: &'a mut Visitor<'a>) -> BoxFuture<'a, Result<(), ReadError>> {
+        let is_allowed = self.config.order == Order::Arrival;
+        self.load_or_lend(is_allowed.then_some(visit))
+    }
+
+    fn load_or_lend<'a>(&'a mut self, visit: Option<&'a mut Visitor<'a>>) -> BoxFuture<'a, Result<(), ReadError>> {
         Box::pin(async move {
             let Some((state, at)) = self.first().filter(|_| self.peek() == Next::Unknown) else { return Ok(()) };
             if state == State::Failed {
@@ -73,7 +85,7 @@ impl TopicReader {
             }
             if self.merge.lanes()[at].scan.has_input() {
                 let next_in_turn = self.merge.in_state(state, self.progress.turn).next();
-                self.decode(next_in_turn.filter(|_| state == State::Decodable).unwrap_or(at));
+                self.decode(next_in_turn.filter(|_| state == State::Decodable).unwrap_or(at), visit);
                 if self.config.reads_ahead && !self.batches.is_fetching(FetchKind::Exclusive) {
                     self.fetch(None);
                 }
@@ -124,8 +136,9 @@ impl TopicReader {
             }
             self.progress.has_begun = true;
             self.refresh();
-            let is_timed =
-                self.config.partitions.is_none() || !self.config.follows || self.config.timestamps().is_some();
+            let is_timed = self.config.partitions.is_none()
+                || !self.config.follows
+                || matches!(self.config.to, Bound::Timestamp(_));
             self.set_limits(WAIT_BYTES, WAIT_BYTES, if is_timed { wait_max.min(REFRESH_INTERVAL) } else { wait_max });
             let idle =
                 self.merge.in_state(State::Idle, 0).map(|at| (&*self.topic, self.merge.lanes()[at].partition, true));
@@ -138,7 +151,7 @@ impl TopicReader {
     }
 
     /// Decodes one window of a lane, and makes room for it.
-    fn decode(&mut self, at: usize) {
+    fn decode(&mut self, at: usize, visit: Option<&mut Visitor<'_>>) {
         let (config, lane) = (&self.config, &self.merge.lanes()[at]);
         let sharing = if config.order == Order::Arrival { 1 } else { self.merge.active() };
         let room = match lane.was_evicted || lane.backward.is_some() {
@@ -146,8 +159,12 @@ impl TopicReader {
             false => (config.fetch_bytes / sharing).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX),
         };
         let (room, timestamps) = (room.min(config.memory_bytes / sharing / 2), config.timestamps());
-        let mut step = Step { timestamps: timestamps.as_ref(), room, takes_first: false, work: 0 };
+        let mut step = Step { timestamps: timestamps.as_ref(), room, takes_first: false, work: 0, visit };
         self.merge.change(at, |lane| lane.decode(&self.topic, &mut step));
+        if step.visit.is_some() && step.work > 0 {
+            self.progress.has_begun = true;
+            self.progress.stalled_since = None;
+        }
         self.progress.work += step.work.max(1024);
         if config.order == Order::Arrival {
             self.progress.turn = at + usize::from(!self.merge.lanes()[at].scan.is_inside_batch());
@@ -197,7 +214,8 @@ impl TopicReader {
         let (bytes_max, isolation) = (narrow(bytes_max), self.config.isolation);
         //  A count of records and an end at a time depend on all records.
         let needs_all = self.config.last.is_some() || (self.config.follows && self.config.timestamps().is_some());
-        self.batches.set_keys(self.config.keys.clone().filter(|_| !needs_all));
+        let wanted = Wanted { keys: self.config.keys.clone(), records: self.config.wanted_records() };
+        self.batches.set_wanted(if needs_all { Wanted::default() } else { wanted });
         let limits = FetchLimits { bytes_max, wait_max, isolation, ..FetchLimits::default() };
         self.batches.set_limits(limits, narrow(partition_bytes_max));
     }

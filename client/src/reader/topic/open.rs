@@ -50,6 +50,7 @@ impl<'a> Opening<'a> {
         let TopicReaderConfig { from, to, follows, .. } = self.config;
         let starts = match from {
             Bound::Cursor(cursor) => self.resume(cursor).await?,
+            _ if self.config.is_from_earliest() => self.resolve(&Bound::Earliest).await?,
             Bound::Timestamp(timestamp_ms) => self.seek(*timestamp_ms).await?,
             Bound::Offset(offset) => self
                 .latest

@@ -7,7 +7,7 @@ use tidemark_record::{Compression, decoder::PIECE_BYTES};
 
 use super::Event;
 use crate::{
-    Batch, Fetched, Header, Missed, Position, STREAMED_BATCH_BYTES_MAX,
+    Batch, Fetched, Header, Missed, Position, Record, STREAMED_BATCH_BYTES_MAX,
     reader::decode::{BatchRecords, Upcoming},
 };
 
@@ -23,9 +23,11 @@ pub(super) struct Item {
     pub bytes: usize,
 }
 
+/// Borrows a record, and returns whether it wants the next one now.
+pub type Visitor<'a> = dyn FnMut(&Record) -> bool + Send + 'a;
+
 /// The terms of one step of decoding.
-#[derive(Debug)]
-pub(super) struct Step<'a> {
+pub(super) struct Step<'a, 'v> {
     pub timestamps: Option<&'a Range<i64>>,
     /// The memory that the step may still fill.
     pub room: usize,
@@ -33,6 +35,8 @@ pub(super) struct Step<'a> {
     pub takes_first: bool,
     /// The bytes that the step has decompressed or skipped.
     pub work: usize,
+    /// Gets the records in place of the queue.
+    pub visit: Option<&'a mut Visitor<'v>>,
 }
 
 /// A batch that cannot be decoded: its base offset, and the cause.
@@ -99,7 +103,7 @@ impl Scan {
     pub fn decode(
         &mut self,
         (partition, offsets): (i32, &Range<i64>),
-        step: &mut Step<'_>,
+        step: &mut Step<'_, '_>,
         items: &mut VecDeque<Item>,
     ) -> Result<Option<Upcoming>, Damage> {
         let mut arena = BytesMut::new();
@@ -111,12 +115,28 @@ impl Scan {
                     return Ok(None);
                 };
                 self.begin(input, offsets, step, items)?;
+                if step.visit.is_some() && !items.is_empty() {
+                    return Ok(None);
+                }
                 continue;
             };
             let header = records.header;
             let damage = |cause| (header.base_offset, cause);
             let leader_epoch = Some(header.partition_leader_epoch).filter(|epoch| *epoch >= 0);
-            let at = |offset: i64| Position { offset: offset.min(header.next_offset()), leader_epoch, ..self.position };
+            let topic_id = self.position.topic_id;
+            let at = |offset: i64| Position { topic_id, offset: offset.min(header.next_offset()), leader_epoch };
+            if let Some(visit) = &mut step.visit {
+                let wanted = offsets.start.max(*first)..offsets.end;
+                let lent = records.lend(&wanted, step.timestamps, visit);
+                step.work += lent.bytes;
+                self.has_later_record |= lent.has_later_record;
+                if lent.next_offset > self.position.offset {
+                    self.position = at(lent.next_offset);
+                }
+                if lent.is_stopped {
+                    return Ok(None);
+                }
+            }
             let Some(upcoming) = records.peek().map_err(damage)?.filter(|upcoming| upcoming.offset < offsets.end)
             else {
                 (self.position, self.current) = (at(offsets.end), None);
@@ -126,6 +146,11 @@ impl Scan {
             if upcoming.offset < offsets.start.max(*first) || !is_in_time {
                 self.has_later_record |= step.timestamps.is_some_and(|wanted| upcoming.timestamp_ms >= wanted.end);
                 records.skip(&upcoming).map_err(damage)?;
+            } else if let Some(visit) = &mut step.visit {
+                // This record lies across the end of what was decompressed.
+                if !visit(&records.take(&upcoming, |bytes| bytes).map_err(damage)?) {
+                    step.work = WORK_BYTES_MAX;
+                }
             } else if upcoming.bytes() + size_of::<Item>() > step.room && !step.takes_first {
                 self.position = at(upcoming.offset);
                 return Ok(Some(upcoming));
@@ -149,7 +174,7 @@ impl Scan {
         &mut self,
         input: Input,
         offsets: &Range<i64>,
-        step: &Step<'_>,
+        step: &Step<'_, '_>,
         items: &mut VecDeque<Item>,
     ) -> Result<(), Damage> {
         match input {
