@@ -2,20 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use crate::QueryError;
+use jiff::tz::TimeZone;
+
+use crate::{QueryError, time};
 
 /// The texts of a query by their names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Clauses(BTreeMap<&'static str, String>);
 
 impl Clauses {
-    /// The names, as the options of commands spell them.
+    /// The names, as the options of commands spell them. There are also `time-zone` and `late`.
     pub const NAMES: [&'static str; 9] =
         ["where", "select", "window", "group-by", "time", "grace", "payload", "proto", "proto-message"];
 
+    /// Returns all names.
+    #[doc(hidden)]
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        Self::NAMES.into_iter().chain(["time-zone", "late"])
+    }
+
     /// Asks for the text of each name.
     pub fn from_fn<T: Into<String>>(mut text: impl FnMut(&str) -> Option<T>) -> Self {
-        Self(Self::NAMES.into_iter().filter_map(|name| Some((name, text(name)?.into()))).collect())
+        Self(Self::names().filter_map(|name| Some((name, text(name)?.into()))).collect())
     }
 
     /// Takes the texts of `where` and `select`.
@@ -28,7 +36,7 @@ impl Clauses {
     /// # Errors
     /// The name is unknown.
     pub fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
-        let known = Self::NAMES.into_iter().find(|known| *known == name);
+        let known = Self::names().find(|known| *known == name);
         let known = known.ok_or_else(|| format!("this release does not know the option {name:.60}"))?;
         self.0.insert(known, text.to_owned());
         Ok(())
@@ -37,6 +45,21 @@ impl Clauses {
     /// Returns a text.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
+    }
+
+    /// Returns the zone of local days, and of the dates that name none.
+    ///
+    /// # Errors
+    /// The zone is unknown.
+    #[doc(hidden)]
+    pub fn zone(&self) -> Result<Option<TimeZone>, QueryError> {
+        let unknown = || self.mistake("time-zone", "write a zone such as Europe/Berlin, or an offset such as +01:00");
+        self.get("time-zone").map(|name| time::zone(name.trim()).ok_or_else(unknown)).transpose()
+    }
+
+    /// Whether `time` names the timestamp, which then counts even if the topic names another time.
+    pub(crate) fn prefers_timestamp(&self) -> bool {
+        self.get("time").is_some_and(|text| text.trim().eq_ignore_ascii_case("timestamp"))
     }
 
     /// Returns the names and the texts.

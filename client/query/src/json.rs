@@ -1,13 +1,18 @@
 //! Reads JSON one level at a time without copying it, so that numbers keep the digits with which they were sent.
+//!
+//! jiter is the faster parser. serde_json decides about what jiter refuses, such as deep nesting or half a surrogate pair.
 
 use std::{borrow::Cow, fmt};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use jiter::Jiter;
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, SeqAccess, Visitor},
 };
 use serde_json::value::RawValue;
+
+use crate::bare_words;
 
 /// The name of a member, and the JSON of its value.
 pub type Member<'a> = (Cow<'a, str>, &'a str);
@@ -35,14 +40,62 @@ impl<'a> Visitor<'a> for Members<'a, '_> {
     }
 }
 
+/// Passes the members of an object for which `choose` returns something to `visit`, and only checks the others.
+#[inline]
+pub(crate) fn scan<'a, T>(
+    text: &'a str,
+    mut choose: impl FnMut(&str) -> Option<T>,
+    mut visit: impl FnMut(T, &'a str),
+) -> Option<()> {
+    let mut parser = Jiter::new(text.as_bytes());
+    let mut next = parser.next_object().ok()?.map(&mut choose);
+    while let Some(chosen) = next {
+        let kind = parser.peek().ok()?;
+        let start = parser.current_index();
+        parser.known_skip(kind).ok()?;
+        if let Some(chosen) = chosen {
+            visit(chosen, text.get(start..parser.current_index())?);
+        }
+        next = parser.next_key().ok()?.map(&mut choose);
+    }
+    parser.finish().ok()
+}
+
+/// Returns the part of `text` at the place that `part` has in `copy`.
+fn at_same_place<'a>(text: &'a str, copy: &str, part: &str) -> Option<&'a str> {
+    text.get(copy.substr_range(part)?)
+}
+
 /// Returns the members of an object in their order, or `None` if the text is not one.
 pub fn members(text: &str) -> Option<Vec<Member<'_>>> {
     if !text.starts_with('{') {
         return None;
     }
-    let (mut members, mut reader) = (Vec::with_capacity(8), serde_json::Deserializer::from_str(text));
+    let mut members = Vec::with_capacity(8);
+    let kept = |name: &str| Some(at_same_place(text, text, name).map_or_else(|| name.to_owned().into(), Cow::Borrowed));
+    if scan(text, kept, |name, value| members.push((name, value))).is_some() {
+        return Some(members);
+    }
+    strict_members(text).or_else(|| {
+        let copy = bare_words::masked(text)?;
+        let original = |(name, value): Member<'_>| Some((name.into_owned().into(), at_same_place(text, &copy, value)?));
+        strict_members(&copy)?.into_iter().map(original).collect()
+    })
+}
+
+fn strict_members(text: &str) -> Option<Vec<Member<'_>>> {
+    let (mut members, mut reader) = (Vec::new(), serde_json::Deserializer::from_str(text));
     reader.deserialize_map(Members(&mut members)).and_then(|()| reader.end()).ok()?;
     Some(members)
+}
+
+/// Returns the last member of an object with this name.
+pub(crate) fn member<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let mut found = None;
+    match scan(text, |own| (own == name).then_some(()), |(), value| found = Some(value)) {
+        Some(()) => found,
+        None => Some(members(text)?.into_iter().rfind(|(own, _)| own == name)?.1),
+    }
 }
 
 struct Elements<'a, 'o>(&'o mut Vec<&'a str>, usize);
@@ -64,12 +117,21 @@ impl<'a> Visitor<'a> for Elements<'a, '_> {
     }
 }
 
-/// Returns the first elements of an array, or none if the valid JSON is something else.
+/// Returns the first elements of an array, or none if the readable JSON is something else.
 pub(crate) fn elements(text: &str, count_max: usize) -> Vec<&str> {
+    let (elements, is_whole) = strict_elements(text, count_max);
+    let Some(copy) = (!is_whole && text.starts_with('[')).then(|| bare_words::masked(text)).flatten() else {
+        return elements;
+    };
+    strict_elements(&copy, count_max).0.into_iter().filter_map(|one| at_same_place(text, &copy, one)).collect()
+}
+
+fn strict_elements(text: &str, count_max: usize) -> (Vec<&str>, bool) {
     let mut elements = Vec::new();
     // The reader also fails if elements are left.
-    let _ = serde_json::Deserializer::from_str(text).deserialize_seq(Elements(&mut elements, count_max));
-    elements
+    let read = serde_json::Deserializer::from_str(text).deserialize_seq(Elements(&mut elements, count_max));
+    let is_whole = read.is_ok() || elements.len() == count_max;
+    (elements, is_whole)
 }
 
 /// Returns the content of a JSON string, or `None` if it has half of a surrogate pair.
@@ -101,9 +163,26 @@ pub(crate) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()
 }
 
-/// Returns the text without a byte-order mark and white space around it.
+/// Whether the text is one JSON value, or an array that would be one without its [`bare_words`].
+pub(crate) fn is_readable(text: &str) -> bool {
+    is_valid(text) || text.starts_with('[') && bare_words::masked(text).is_some_and(|copy| is_valid(&copy))
+}
+
+/// Whether the text has the form of a number in JSON. Ids such as `007` do not.
+pub(crate) fn is_number(text: &str) -> bool {
+    text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+        && text.ends_with(|last: char| last.is_ascii_digit())
+        && is_valid(text)
+}
+
+/// Returns the text without a byte-order mark and white space around it. C programs often send the zero after an object too.
+#[inline]
 pub(crate) fn trimmed(text: &str) -> &str {
-    text.trim_start_matches('\u{feff}').trim_matches([' ', '\t', '\r', '\n'])
+    if let [b'{', .., b'}'] = text.as_bytes() {
+        return text;
+    }
+    let text = text.trim_start_matches('\u{feff}').trim_matches([' ', '\t', '\r', '\n']);
+    if text.starts_with('{') { text.trim_end_matches(['\0', '\r', '\n']) } else { text }
 }
 
 /// Returns the bytes as trimmed text if they are one JSON value.
@@ -128,5 +207,25 @@ pub fn readable(bytes: &[u8]) -> Cow<'_, str> {
     match str::from_utf8(bytes) {
         Ok(text) if !text.starts_with(BASE64_BEGIN) => Cow::Borrowed(text),
         _ => Cow::Owned(format!("{BASE64_BEGIN}{}\"}}", STANDARD.encode(bytes))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(2000))]
+        #[test]
+        fn both_parsers_find_the_same_members(
+            pieces in prop::collection::vec((r#"[ab]|\\u0061|\\ud800|ü|"#, r#"[-+.eE019]{1,5}|"(a|\\.|\\ud800|\t)*"|\[1?,?\]|\{"a":null,?\}|true|nul"#), 0..4),
+            end in r"\}| \} |,\}|\}\}|",
+        ) {
+            let pieces = Vec::from_iter(pieces.iter().map(|(name, value)| format!("\"{name}\": {value}")));
+            let text = format!("{{{}{end}", pieces.join(","));
+            prop_assert_eq!(members(&text), strict_members(&text));
+        }
     }
 }

@@ -5,15 +5,21 @@
 //! [`Follower`] does all of this for a topic that still grows. [`position`] and [`time`] parse the ends of a range.
 
 mod avro;
+mod bare_words;
 mod clauses;
+mod clock;
+mod document;
 mod filter;
 mod follower;
+mod indexed_clock;
 pub mod json;
 mod language;
+mod meaning;
 mod payload;
 pub mod position;
 mod query;
 mod row;
+mod search;
 mod summary;
 mod tally;
 pub mod time;
@@ -24,10 +30,16 @@ pub use avro::{AvroSchema, SchemaError, SchemaLocation, SchemaSource};
 pub use clauses::Clauses;
 pub use filter::RecordFilter;
 pub use follower::{FollowError, Follower, WINDOW_BYTES_MAX};
+#[doc(hidden)]
+pub use indexed_clock::open_clock;
 pub use language::{COLUMNS_MAX, NESTING_MAX, QueryError, Selector, TEXT_BYTES_MAX, Type};
+#[doc(hidden)]
+pub use meaning::times_between;
 pub use payload::{Decoder, bundle_proto};
 pub use query::{Query, Selected};
 pub use row::Row;
 pub use summary::{GroupKey, Groups, Reading};
+#[doc(hidden)]
+pub use summary::{Outdated, note_of_resets};
 pub use tally::{Count, Tally};
 pub use value::Value;

@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
+use jiff::tz::TimeZone;
 use tidemark_client::{Bound, admin::OffsetSpec};
 
-use crate::time::Moment;
+use crate::time::{self, Moment, Written};
 
 /// A position that can be resolved in any partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +28,20 @@ impl Position {
             Self::Latest => Some(OffsetSpec::Latest),
             Self::Time(moment) => Some(OffsetSpec::Timestamp(moment.resolve(now_ms).max(0))),
             Self::Offset(_) => None,
+        }
+    }
+
+    /// Moves the date that was parsed from `text` into a zone, unless it names its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_zone(self, text: &str, zone: Option<&TimeZone>) -> Self {
+        let date = text.trim_start_matches('@');
+        // A number is a count since 1970, even if its digits spell a date.
+        match (self, time::exact_date(date, zone)) {
+            (Self::Time(Moment::At(_)), Ok(count)) if date.parse::<f64>().is_err() => {
+                Self::Time(Moment::At(count.div_euclid(1_000_000) as i64))
+            }
+            _ => self,
         }
     }
 
@@ -74,6 +89,18 @@ pub fn looks_like_time(offset: i64) -> bool {
     /// The year 2001 in milliseconds. A larger offset that does not exist was probably meant as a time.
     const TIME_MIN_MS: i64 = 1_000_000_000_000;
     tidemark_client::timestamp::for_search(offset) != offset || offset > TIME_MIN_MS
+}
+
+/// Returns the time between September 2001 and 2099 that a number may stand for: as the digits of a date, with or without
+/// a time of day, or as a count since 1970.
+#[doc(hidden)]
+pub fn time_in_digits(number: i64, zone: Option<&TimeZone>) -> Option<i64> {
+    let is_plausible = |ms: &i64| (1_000_000_000_001..4_102_444_800_000).contains(ms);
+    let digits = number.to_string();
+    let date = Written::with_format("%Y%m%d%H%M%S", &format!("{digits:0<14}"))
+        .filter(|_| matches!(digits.len(), 8 | 12 | 14))
+        .map(|date| date.in_zone(zone.unwrap_or(&TimeZone::UTC), i64::MIN).milliseconds());
+    date.filter(is_plausible).or(time::of_search(&digits).ok().filter(is_plausible))
 }
 
 #[cfg(test)]

@@ -1,12 +1,16 @@
 //! A condition, a list of columns, a summary and a format of payloads, all optional.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use tidemark_client::wire::wanted_keys::WantedKeys;
+use jiff::tz::TimeZone;
+use tidemark_client::wire::{payload::PayloadSettings, topic_pattern::is_pattern, wanted_keys::WantedKeys};
 
 use crate::{
-    Clauses, QueryError, Row, Type, Value, json,
+    Clauses, QueryError, Row, Type, Value,
+    clock::Clock,
+    json,
     language::{Expression, Names, Parser},
+    meaning::Meaning,
     payload::Payload,
     summary::Plan,
 };
@@ -18,13 +22,17 @@ const GROWTH_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone, Default)]
 pub struct Query {
     pub(crate) clauses: Clauses,
-    condition: Option<Expression>,
-    columns: Option<Vec<Selected>>,
+    pub(crate) condition: Option<Expression>,
+    pub(crate) columns: Option<Vec<Selected>>,
     pub(crate) names: Names,
     /// Whether `UNNEST` is used outside the condition.
     pub(crate) has_many_rows: bool,
     pub(crate) summary: Option<Plan>,
     pub(crate) payload: Option<Payload>,
+    pub(crate) expects_json: bool,
+    pub(crate) clock: Option<Clock>,
+    /// The same query for topics whose settings differ.
+    pub(crate) others: BTreeMap<String, Arc<Self>>,
 }
 
 /// One item of a list of columns.
@@ -76,16 +84,25 @@ impl Query {
     /// # Errors
     /// The first mistake in the clauses.
     pub fn from_clauses(clauses: Clauses) -> Result<Self, QueryError> {
-        let mut names = Names::default();
+        Self::with_settings(clauses, &PayloadSettings::default())
+    }
+
+    /// Parses a query for a topic with these settings.
+    pub(crate) fn with_settings(clauses: Clauses, settings: &PayloadSettings) -> Result<Self, QueryError> {
+        let mut names = Names { zone: clauses.zone()?, ..Names::default() };
         let mut columns = clauses.get("select").map(|text| Parser::columns("select", text, &mut names)).transpose()?;
         let summary = Plan::parse(&clauses, &mut columns, &mut names)?;
-        let has_many_rows = !names.arrays.is_empty();
+        let row_arrays = names.arrays.len();
+        let has_many_rows = row_arrays > 0;
         if has_many_rows && columns.iter().flatten().any(|column| column.expression.is_none()) {
             return Err(clauses
                 .mistake("select", "with UNNEST, a * would repeat the whole array in each row; name the columns"));
         }
         let condition = clauses.get("where").map(|text| Parser::condition(text, &mut names)).transpose()?;
-        Ok(Self { payload: Payload::parse(&clauses)?, clauses, condition, columns, names, has_many_rows, summary })
+        let Meaning { payload, expects_json, time } = Meaning::of(&clauses, settings)?;
+        let clock = time.map(|(text, id)| Clock::parse(&text, id, &mut names, row_arrays)).transpose()?;
+        let others = BTreeMap::new();
+        Ok(Self { clauses, condition, columns, names, has_many_rows, summary, payload, expects_json, clock, others })
     }
 
     /// Checks that the query gives rows before its source ends, as a route needs it.
@@ -101,6 +118,22 @@ impl Query {
         }
     }
 
+    /// Parses the query of a route. No window can wait for all topics of a pattern, so its summary corrects its rows.
+    #[doc(hidden)]
+    pub fn for_route(mut clauses: Clauses, source: &str) -> Result<Self, QueryError> {
+        let needs_corrections = is_pattern(source) && clauses.get("window").is_some();
+        if needs_corrections && clauses.get("late").is_none() {
+            clauses.set("late", "correct").map_err(|cause| clauses.mistake("late", cause))?;
+        }
+        let query = Self::from_clauses(clauses)?.endless()?;
+        if needs_corrections && !query.corrects() {
+            return Err(query
+                .clauses
+                .mistake("late", "a window does not wait for the slowest topic of a pattern, so write correct"));
+        }
+        Ok(query)
+    }
+
     /// Returns the texts from which the query was parsed.
     pub fn clauses(&self) -> &Clauses {
         &self.clauses
@@ -111,9 +144,15 @@ impl Query {
         self.summary.is_some()
     }
 
-    /// Returns the length of a summary's windows.
+    /// Returns the zone of local days, and of the dates that name none.
+    #[doc(hidden)]
+    pub fn zone(&self) -> Option<&TimeZone> {
+        self.names.zone.as_ref()
+    }
+
+    /// Returns the length of a summary's windows. A month counts as 31 days.
     pub fn window(&self) -> Option<std::time::Duration> {
-        self.summary.as_ref()?.window
+        Some(std::time::Duration::from_millis(self.summary.as_ref()?.calendar.as_ref()?.length_ms() as u64))
     }
 
     /// Whether the rows are something other than single records: summaries, or the elements of arrays.
@@ -123,13 +162,14 @@ impl Query {
 
     /// Whether a record's rows depend on other records, so that a reader has a state besides its position.
     pub fn has_state(&self) -> bool {
-        self.is_summary() || matches!(self.payload, Some(Payload::Sparkplug))
+        self.is_summary() || self.each().any(|own| matches!(own.payload, Some(Payload::Sparkplug)))
     }
 
     /// Returns the query that reads the columns back, with their types, from the rows that this one gives.
     #[must_use]
     pub fn of_rows(&self) -> Self {
-        Self { columns: self.columns().map(|all| all.iter().map(Selected::read_back).collect()), ..Self::default() }
+        let columns = self.columns().map(|all| all.iter().map(Selected::read_back).collect());
+        Self { columns, names: Names { zone: self.names.zone.clone(), ..Names::default() }, ..Self::default() }
     }
 
     /// Whether the query has neither a condition nor columns.
@@ -154,15 +194,21 @@ impl Query {
     }
 
     /// Whether the condition is true.
+    #[inline]
     pub fn matches<'a>(&'a self, row: &Row<'a>) -> bool {
         self.test(row) == Some(true)
     }
 
+    #[inline]
     pub(crate) fn test<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
         if self.names.arrays.is_empty() { self.test_element(row) } else { self.test_any_element(row) }
     }
 
+    #[inline]
     pub(crate) fn test_element<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
+        if !row.is_in_time() {
+            return Some(false);
+        }
         let truth = self.condition.as_ref().map_or(Some(true), |condition| condition.test(row));
         if truth.is_some() {
             // What could not be read has not decided the result.
@@ -177,6 +223,12 @@ impl Query {
         2 * bytes.sum::<usize>() + GROWTH_BYTES_MAX
     }
 
+    /// Whether the rows have all fields of the values, and not only chosen columns.
+    #[doc(hidden)]
+    pub fn has_all_fields(&self) -> bool {
+        self.columns().is_none_or(|columns| columns.iter().any(|column| column.expression.is_none()))
+    }
+
     /// Returns the columns as a JSON object, in which `*` stands for the other members of the value.
     pub(crate) fn project<'a>(&'a self, row: &Row<'a>) -> Option<Vec<u8>> {
         let (columns, mut out, bytes_max) = (self.columns.as_ref()?, vec![b'{'], Self::columns_bytes_max(row));
@@ -184,7 +236,15 @@ impl Query {
             out.extend((out.len() > 1).then_some(b','));
             json::write_text(&mut out, name);
             out.push(b':');
-            if out.len() > bytes_max { row.unreadable() } else { value }.write_json(&mut out);
+            match (value, self.zone()) {
+                _ if out.len() > bytes_max => row.unreadable().write_json(&mut out),
+                (Value::Time(time), Some(zone)) => {
+                    out.push(b'"');
+                    crate::time::write_local(&mut out, time, zone);
+                    out.push(b'"');
+                }
+                (value, _) => value.write_json(&mut out),
+            }
         };
         for column in columns {
             if let Some(expression) = &column.expression {

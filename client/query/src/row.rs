@@ -1,14 +1,19 @@
-//! A record as a query sees it. Its value is parsed at most once, and only if the query looks into it.
+//! A record as a query sees it. Its value is parsed only if the query looks into it, and only as far as that needs.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::{
+    cell::{Cell, OnceCell, RefCell},
+    ops::Range,
+};
 
 use tidemark_client::{Header, Record};
 use tidemark_record::dedup::STAMP_HEADER;
 
 use crate::{
-    Value,
+    Query, Value,
+    document::{self, Document, Named},
     json::{self, Member},
     language::{Field, Step},
+    payload::mqtt_topic,
 };
 
 /// A record with its place.
@@ -20,16 +25,25 @@ pub struct Row<'a> {
     pub partition: i32,
     /// The record.
     pub record: &'a Record,
+    /// The query of the record's topic, which says where the time is and which members to look for.
+    pub(crate) query: Option<&'a Query>,
+    /// The times in payloads outside of which the row matches nothing.
+    pub(crate) times: Option<&'a Range<i64>>,
     /// Whether the value counts as unknown instead of missing.
     pub(crate) has_unknown_value: bool,
     value: OnceCell<Document<'a>>,
+    named: OnceCell<Option<Named<'a>>>,
+    /// The time of the whole record.
+    pub(crate) time_ms: OnceCell<Option<i64>>,
     pub(crate) is_unreadable: Cell<bool>,
+    /// A bit for each [`Remark`].
+    pub(crate) remarks: Cell<u8>,
     /// A bit for each of the first paths of the query: whether it was looked up, and whether it was found.
     pub(crate) paths: Cell<(u64, u64)>,
     /// The current element of each array in `UNNEST`.
     pub(crate) elements: RefCell<Vec<Option<&'a str>>>,
     /// What each path has found, if the record is evaluated many times.
-    remembered: RefCell<Vec<Option<Value<'a>>>>,
+    remembered: OnceCell<RefCell<Vec<Option<Value<'a>>>>>,
     /// The bytes that expressions have read, and whether elements were left out for that.
     work: Cell<usize>,
     pub(crate) is_cut: Cell<bool>,
@@ -37,61 +51,63 @@ pub struct Row<'a> {
     pub(crate) results: Vec<Value<'a>>,
 }
 
-/// A key or a value.
-#[derive(Debug)]
-enum Document<'a> {
-    Null,
-    Object(&'a str, Vec<Member<'a>>),
-    OtherJson(&'a str),
-    NotJson(&'a [u8]),
-}
-
-impl<'a> Document<'a> {
-    fn new(bytes: Option<&'a [u8]>) -> Self {
-        let Some(bytes) = bytes else { return Self::Null };
-        let Ok(text) = str::from_utf8(bytes) else { return Self::NotJson(bytes) };
-        let text = json::trimmed(text);
-        match json::members(text) {
-            Some(members) => Self::Object(text, members),
-            None if json::is_valid(text) => Self::OtherJson(text),
-            None => Self::NotJson(bytes),
-        }
-    }
-
-    /// Returns the JSON at the end of the steps. Of members with the same name, the last counts.
-    fn find(&self, steps: &[Step]) -> Option<&'a str> {
-        let member = |members: &[Member<'a>], name: &str| Some(members.iter().rfind(|(own, _)| own == name)?.1);
-        let (text, steps) = match (self, steps) {
-            (Self::Object(_, members), [Step::Member(name), rest @ ..]) => (member(members, name)?, rest),
-            (Self::OtherJson(text), _) | (Self::Object(text, _), []) => (*text, steps),
-            _ => return None,
-        };
-        steps.iter().try_fold(text, |text, step| match step {
-            Step::Member(name) => member(&json::members(text)?, name),
-            Step::Element(index) => json::elements(text, index.saturating_add(1)).get(*index).copied(),
-        })
-    }
+/// Something about a record that the person who asks should know, although it could be evaluated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Remark {
+    /// Its payload lacks the time that its topic names.
+    Untimed,
+    Unquoted,
+    OrderedAsText,
+    /// It came late for a counter of which not all readings were kept.
+    Estimated,
 }
 
 impl<'a> Row<'a> {
     /// Wraps a record.
+    #[inline]
     pub fn new(topic: &'a str, partition: i32, record: &'a Record) -> Self {
-        let (has_unknown_value, value, is_unreadable, paths) = Default::default();
-        let (elements, remembered, work, is_cut, results) = Default::default();
         Self {
             topic,
             partition,
             record,
-            has_unknown_value,
-            value,
-            is_unreadable,
-            paths,
-            elements,
-            remembered,
-            work,
-            is_cut,
-            results,
+            query: None,
+            times: None,
+            has_unknown_value: false,
+            value: OnceCell::new(),
+            named: OnceCell::new(),
+            time_ms: OnceCell::new(),
+            is_unreadable: Cell::default(),
+            remarks: Cell::default(),
+            paths: Cell::default(),
+            elements: RefCell::default(),
+            remembered: OnceCell::new(),
+            work: Cell::default(),
+            is_cut: Cell::default(),
+            results: Vec::new(),
         }
+    }
+
+    /// Wraps a record for the query of its topic. If that names a time, the row matches only within `times`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn of(
+        query: &'a Query,
+        (topic, partition): (&'a str, i32),
+        record: &'a Record,
+        times: Option<&'a Range<i64>>,
+    ) -> Self {
+        let mut row = Self::new(topic, partition, record);
+        row.query = Some(query);
+        row.times = times.filter(|_| query.clock.is_some());
+        row
+    }
+
+    /// Whether the value should be JSON, because its topic says so or it begins like an object, and is not.
+    #[doc(hidden)]
+    pub fn has_broken_json(&self) -> bool {
+        let Document::NotJson(bytes) = self.document() else { return false };
+        let begins_object = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii().starts_with(b"{");
+        begins_object || self.query.is_some_and(|query| query.expects_json)
     }
 
     /// Returns the members of the value if it is a JSON object.
@@ -126,6 +142,16 @@ impl<'a> Row<'a> {
         Value::Null
     }
 
+    /// Notes that a number in quotes was taken for a number.
+    #[doc(hidden)]
+    pub fn note_unquoted(&self) {
+        self.remark(Remark::Unquoted);
+    }
+
+    pub(crate) fn remark(&self, remark: Remark) {
+        self.remarks.update(|bits| bits | 1 << remark as u8);
+    }
+
     /// Returns the work so far.
     pub(crate) fn add_work(&self, bytes: usize) -> usize {
         self.work.update(|work| work.saturating_add(bytes));
@@ -143,7 +169,7 @@ impl<'a> Row<'a> {
 
     /// Makes each of the query's paths search the record only once.
     pub(crate) fn remember_paths(&self, count: usize) {
-        self.remembered.replace(vec![None; count]);
+        self.remembered.get_or_init(|| vec![None; count].into());
     }
 
     pub(crate) fn field(&self, field: Field) -> Value<'a> {
@@ -152,6 +178,7 @@ impl<'a> Row<'a> {
             Field::Partition => Value::Integer(self.partition.into()),
             Field::Offset => Value::Integer(self.record.offset),
             Field::Timestamp => self.timestamp(),
+            Field::Time => self.time(),
             Field::Key => Value::from_bytes(self.record.key.as_deref()),
             Field::Value => self.value(),
             Field::Headers => Value::Json(self.all_headers().into()),
@@ -160,18 +187,56 @@ impl<'a> Row<'a> {
 
     pub(crate) fn element(&self, array: usize, steps: &[Step], number: usize) -> Value<'a> {
         let Some(text) = self.elements.borrow().get(array).copied().flatten() else { return Value::Null };
-        self.charged(self.noted(number, Document::OtherJson(text).find(steps).map(Value::from_json)))
+        self.charged(self.noted(number, document::descend(text, steps).map(Value::from_json)))
     }
 
+    #[inline]
     pub(crate) fn path(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
-        let search = || self.search(field, steps, number);
-        self.charged(match self.remembered.borrow_mut().get_mut(number) {
+        match self.remembered.get() {
+            Some(_) => self.remember(number, || self.search(field, steps, number)),
+            None => self.search(field, steps, number),
+        }
+    }
+
+    pub(crate) fn metric(&self, name: &str, number: usize) -> Value<'a> {
+        self.remember(number, || {
+            if let Document::NotJson(_) = self.document() {
+                self.unreadable();
+            }
+            self.noted(number, document::find_metric(self.document(), name).map(Value::from_json))
+        })
+    }
+
+    pub(crate) fn mqtt_level(&self, number: i64) -> Value<'a> {
+        let Some(name) = mqtt_topic(self.record).or(self.record.key.as_deref()) else { return Value::Null };
+        let mut levels = name.split(|byte| *byte == b'/');
+        let skipped = (number.unsigned_abs() - 1) as usize;
+        self.charged(Value::from_bytes(if number > 0 { levels.nth(skipped) } else { levels.nth_back(skipped) }))
+    }
+
+    fn remember(&self, number: usize, search: impl FnOnce() -> Value<'a>) -> Value<'a> {
+        let mut all = self.remembered.get().map(RefCell::borrow_mut);
+        self.charged(match all.as_mut().and_then(|all| all.get_mut(number)) {
             Some(known) => known.get_or_insert_with(search).clone(),
             None => search(),
         })
     }
 
+    #[inline]
     fn search(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
+        if let (Field::Value, [Step::Member(name), rest @ ..], Some(query)) = (field, steps, self.query)
+            && self.value.get().is_none()
+            && let Some(named) =
+                self.named.get_or_init(|| Named::new(self.record.value.as_ref()?, &query.names.members))
+            && let Some(place) = document::place_of(name, &query.names.members)
+        {
+            return self
+                .noted(number, named.get(place).and_then(|text| document::descend(text, rest)).map(Value::from_json));
+        }
+        self.search_document(field, steps, number)
+    }
+
+    fn search_document(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
         let within = |document: &Document<'a>| match document {
             Document::NotJson(_) => {
                 self.unreadable();
@@ -189,6 +254,7 @@ impl<'a> Row<'a> {
         self.noted(number, found)
     }
 
+    #[inline]
     fn noted(&self, number: usize, found: Option<Value<'a>>) -> Value<'a> {
         let (bit, (asked, present)) = (1_u64.unbounded_shl(number as u32), self.paths.get());
         self.paths.set((asked | bit, if found.is_some() { present | bit } else { present }));

@@ -1,6 +1,6 @@
 //! Counts what a query could not evaluate, so that an empty result can be told from a mistake.
 
-use crate::{Query, Row};
+use crate::{Query, Row, row::Remark};
 
 /// A number of records, and where the first was.
 #[derive(Debug, Clone, Default, serde::Serialize, serde::Deserialize)]
@@ -40,15 +40,29 @@ pub struct Tally {
     pub timeless: Count,
     /// The records whose last elements got no rows.
     pub cut: Count,
+    /// The records with each [`Remark`].
+    remarks: [Count; 4],
     asked: u64,
     found: u64,
 }
 
 impl Tally {
     /// Adds a row after its evaluation.
+    #[inline]
     pub fn add(&mut self, row: &Row<'_>) {
         let (asked, found) = row.paths.get();
         (self.asked, self.found) = (self.asked | asked, self.found | found);
+        if row.is_cut.get() || row.is_unreadable.get() || row.remarks.get() != 0 {
+            self.count(row);
+        }
+    }
+
+    fn count(&mut self, row: &Row<'_>) {
+        for (bit, count) in self.remarks.iter_mut().enumerate() {
+            if row.remarks.get() >> bit & 1 == 1 {
+                count.add((row.topic, row.partition, row.record.offset), "");
+            }
+        }
         if row.is_cut.get() {
             self.cut.add((row.topic, row.partition, row.record.offset), "");
         }
@@ -65,7 +79,33 @@ impl Tally {
         let unreadable = self.unreadable.note("had a value that is not JSON or has another type, which counts as NULL");
         let timeless = self.timeless.note("had no time, and therefore no window");
         let cut = self.cut.note("gave over 32 MiB of rows with UNNEST, so the last elements were left out");
-        [unreadable, timeless, cut].into_iter().flatten().chain(absent).collect()
+        let untimed = format!("had no time in {}, so the timestamp counts", query.payload_time().unwrap_or_default());
+        let remarks = [
+            &untimed,
+            "had a number in quotes, which counts as a number; CAST(… AS TEXT) keeps it text",
+            "had digits in quotes whose order as text is not that of their numbers; CAST(… AS DOUBLE) compares numbers",
+            "came late and showed a reset between two readings that were far apart, so its increase is estimated",
+        ];
+        let remarks = self.remarks.iter().zip(remarks).map(|(count, what)| count.note(what));
+        [unreadable, timeless, cut]
+            .into_iter()
+            .chain(remarks)
+            .flatten()
+            .chain(absent)
+            .chain(query.names.doubts.clone())
+            .collect()
+    }
+
+    /// Returns the records in which a number in quotes was taken for a number.
+    #[doc(hidden)]
+    pub fn unquoted(&self) -> &Count {
+        &self.remarks[Remark::Unquoted as usize]
+    }
+
+    /// Returns the records whose payloads lack the time that their topic names.
+    #[doc(hidden)]
+    pub fn untimed(&self) -> &Count {
+        &self.remarks[Remark::Untimed as usize]
     }
 
     /// Returns the counts of all records that could not be evaluated in full.

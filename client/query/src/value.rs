@@ -5,7 +5,7 @@ use std::{borrow::Cow, cmp::Ordering};
 use jiff::Timestamp;
 
 use crate::{
-    Type, json,
+    Type, bare_words, json,
     language::Arithmetic,
     time::{self, Unit, Written},
 };
@@ -38,11 +38,14 @@ const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
 
 impl<'a> Value<'a> {
     /// Takes valid JSON without surrounding white space.
+    #[inline]
     pub fn from_json(text: &'a str) -> Self {
         match text.as_bytes().first() {
+            Some(b'0'..=b'9') => Self::Digits(text),
             Some(b'"') => json::text(text).map_or(Self::Json(text.into()), Self::Text),
             Some(b'{' | b'[') => Self::Json(text.into()),
             Some(first @ (b't' | b'f')) => Self::Boolean(*first == b't'),
+            _ if let Some(word) = bare_words::meaning(text) => Self::Text(word.into()),
             Some(b'n') | None => Self::Null,
             Some(_) => Self::Digits(text),
         }
@@ -77,7 +80,19 @@ impl<'a> Value<'a> {
         if number.is_finite() { Self::Double(number) } else { Self::Null }
     }
 
+    pub(crate) fn is_null(&self) -> bool {
+        matches!(self, Self::Null)
+    }
+
+    /// Returns the number that a device has put in quotes.
+    #[doc(hidden)]
+    pub fn unquoted(&self) -> Option<Value<'_>> {
+        let Self::Text(text) = self else { return None };
+        Some(Value::Digits(text.trim())).filter(|digits| json::is_number(text.trim()) && digits.number().is_some())
+    }
+
     /// Returns an integer or a double. A time counts as its milliseconds.
+    #[inline]
     pub(crate) fn number(&self) -> Option<Value<'static>> {
         match self {
             Self::Integer(number) => Some(Value::Integer(*number)),
@@ -138,13 +153,29 @@ impl<'a> Value<'a> {
     }
 
     /// Like [`Self::nanoseconds`], and also reads a number. Without `unit`, its size tells what it counts.
-    fn nanoseconds_in(&self, unit: Option<Unit>) -> Option<i128> {
+    pub(crate) fn nanoseconds_in(&self, unit: Option<Unit>) -> Option<i128> {
         match self {
             Self::Integer(_) | Self::Double(_) | Self::Digits(_) => {
                 unit.unwrap_or(Unit::of(self.double()?)).read(&self.clone().into_text())
             }
             _ => self.nanoseconds(),
         }
+    }
+
+    /// Returns the milliseconds of what [`Self::to_time`] gives without a spelling. The usual forms take a shortcut.
+    #[inline]
+    pub(crate) fn time_ms(&self) -> Option<i64> {
+        let usual = match self {
+            Self::Digits(digits) if digits.len() == 13 => digits.parse().ok().filter(|ms| *ms >= 1_000_000_000_000),
+            Self::Digits(digits) if digits.len() == 10 => {
+                digits.parse::<i64>().ok().filter(|seconds| *seconds >= 1_000_000_000).map(|seconds| seconds * 1000)
+            }
+            Self::Text(text) if is_date(text.as_bytes()) => {
+                Written::parse(text).filter(|time| (1..9999).contains(&time.local.year())).map(Written::milliseconds)
+            }
+            _ => None,
+        };
+        usual.or_else(|| Some(self.to_time("")?.nanoseconds()?.div_euclid(1_000_000) as i64))
     }
 
     /// Converts to a time. `spelling` is the name of a unit, a format of `strptime`, or empty.
@@ -181,6 +212,11 @@ impl<'a> Value<'a> {
             Self::Bytes(bytes) => Some(bytes),
             _ => None,
         }
+    }
+
+    /// Whether two texts spell numbers whose order is not `order`.
+    pub(crate) fn is_misordered(&self, other: &Value<'_>, order: Ordering) -> bool {
+        self.unquoted().and_then(|one| one.compare(&other.unquoted()?)).is_some_and(|numeric| numeric != order)
     }
 
     /// Compares two values that are not null. JSON has times only as text, whose order depends on zones and fractions,
@@ -279,6 +315,7 @@ impl<'a> Value<'a> {
     pub fn into_text(self) -> Cow<'a, str> {
         let mut out = Vec::new();
         match self {
+            Self::Json(text) if let Cow::Owned(valid) = bare_words::quoted(&text) => return valid.into(),
             Self::Text(text) | Self::Json(text) => return text,
             Self::Digits(digits) => return digits.into(),
             Self::Bytes(bytes) => return json::readable(bytes),
@@ -299,7 +336,9 @@ impl<'a> Value<'a> {
             Self::Text(text) => json::write_text(out, text),
             Self::Bytes(bytes) => out.extend_from_slice(json::readable(bytes).as_bytes()),
             // Valid JSON has line breaks only between its tokens.
-            Self::Json(text) => out.extend(text.bytes().filter(|byte| !matches!(byte, b'\n' | b'\r'))),
+            Self::Json(text) => {
+                out.extend(bare_words::quoted(text).bytes().filter(|byte| !matches!(byte, b'\n' | b'\r')));
+            }
             Self::Time(time) => {
                 out.push(b'"');
                 Self::write_time(out, *time);
@@ -314,14 +353,39 @@ impl<'a> Value<'a> {
     }
 }
 
-fn fraction_digits(nanoseconds: i128) -> u8 {
+pub(crate) fn fraction_digits(nanoseconds: i128) -> u8 {
     [(1_000_000, 3), (1000, 6)].into_iter().find(|(unit, _)| nanoseconds % unit == 0).map_or(9, |(_, digits)| digits)
 }
 
 /// Parses digits as an integer if they are one, and otherwise as a finite double.
+#[inline]
 pub(crate) fn parse_number(digits: &str) -> Option<Value<'static>> {
     let double = || digits.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Double);
-    digits.parse().ok().map(Value::Integer).or_else(double)
+    parse_short(digits).or_else(|| digits.parse().ok().map(Value::Integer)).or_else(double)
+}
+
+/// Parses up to 15 digits with an optional point. A double holds them and the power of ten, so one division rounds correctly.
+#[inline]
+fn parse_short(digits: &str) -> Option<Value<'static>> {
+    const POWERS: [f64; 15] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
+    let unsigned = digits.strip_prefix('-').unwrap_or(digits).as_bytes();
+    if unsigned.len() > POWERS.len() || !unsigned.first()?.is_ascii_digit() {
+        return None;
+    }
+    let mut whole = 0_i64;
+    let mut decimals = None;
+    for (place, byte) in unsigned.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => whole = whole * 10 + i64::from(byte - b'0'),
+            b'.' if decimals.is_none() => decimals = Some(unsigned.len() - 1 - place),
+            _ => return None,
+        }
+    }
+    let sign = if unsigned.len() < digits.len() { -1 } else { 1 };
+    Some(
+        decimals
+            .map_or(Value::Integer(sign * whole), |count| Value::Double(sign as f64 * (whole as f64 / POWERS[count]))),
+    )
 }
 
 /// Reads text that spells a number or a truth value.
@@ -352,6 +416,9 @@ fn keeps_digits(digits: &str, number: f64) -> bool {
 
 /// Converting the integer to a double would round it.
 fn compare_exactly(integer: i64, double: f64) -> Option<Ordering> {
+    if integer.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS {
+        return (integer as f64).partial_cmp(&double);
+    }
     Some(i128::from(integer).cmp(&(double as i128)).then(0.0.partial_cmp(&double.fract())?))
 }
 
@@ -373,6 +440,19 @@ mod tests {
         let rounded = ["9007199254740993", "9223372036854775807", "18446744073709551615", "1e400", "1e-400"];
         for digits in rounded.into_iter().chain(["0.12345678901234567890123", "1795428000.123456789"]) {
             assert_eq!(Value::Digits(digits).exact_double(), None, "{digits}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_shortcuts_give_what_the_long_way_gives(digits in r"-?[0-9]{1,15}(\.[0-9]{0,9})?", seconds in 0..1_i64 << 34) {
+            let long = digits.parse().map_or_else(|_| Value::Double(digits.parse().unwrap()), Value::Integer);
+            assert_eq!(parse_number(&digits), Some(long));
+            let date = Value::Text(format!("{}+02:00", &time::format(seconds * 997)[..23]).into());
+            for value in [Value::Digits(&digits), Value::Digits(&seconds.to_string()), date] {
+                let long = value.to_time("").and_then(|time| time.nanoseconds());
+                assert_eq!(value.time_ms(), long.map(|count| count.div_euclid(1_000_000) as i64), "{value:?}");
+            }
         }
     }
 

@@ -3,11 +3,36 @@
 
 use std::{borrow::Cow, cmp::Ordering};
 
-use super::{Arithmetic, Expression, Field, expression::Operator};
-use crate::{Row, Value};
+use jiff::tz::TimeZone;
+
+use super::{Arithmetic, Expression, Field, Type, expression::Operator};
+use crate::{Row, Value, row::Remark, time::Written};
 
 impl Expression {
+    #[inline]
     pub(crate) fn evaluate<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
+        match &self.operator {
+            Operator::Literal(Value::Integer(number)) => Value::Integer(*number),
+            Operator::Path(field, steps, number) => row.path(*field, steps, *number),
+            _ => self.compute(row),
+        }
+    }
+
+    /// Returns the milliseconds of an expression whose type is a time.
+    #[inline]
+    pub(crate) fn time_ms<'a>(&'a self, row: &Row<'a>) -> Option<i64> {
+        let Operator::Cast(Type::Time) = self.operator else {
+            return Some(self.evaluate(row).nanoseconds()?.div_euclid(1_000_000) as i64);
+        };
+        let value = self.operands[0].evaluate(row);
+        let ms = if value.is_null() { return None } else { value.time_ms() };
+        if ms.is_none() {
+            row.unreadable();
+        }
+        ms
+    }
+
+    fn compute<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
         let operand = |index: usize| self.operands[index].evaluate(row);
         let truth = |truth: Option<bool>| truth.map_or(Value::Null, Value::Boolean);
         match &self.operator {
@@ -16,6 +41,8 @@ impl Expression {
             Operator::Field(field) => row.field(*field),
             Operator::Path(field, steps, number) => row.path(*field, steps, *number),
             Operator::Element(array, steps, number) => row.element(*array, steps, *number),
+            Operator::Metric(name, number) => row.metric(name, *number),
+            Operator::MqttLevel(number) => row.mqtt_level(*number),
             Operator::Result(number) => row.results.get(*number).cloned().unwrap_or(Value::Null),
             Operator::And => truth(all(self.operands.iter().map(|operand| operand.test(row)))),
             Operator::Or => truth(any(self.operands.iter().map(|operand| operand.test(row)))),
@@ -42,7 +69,7 @@ impl Expression {
             Operator::Coalesce => {
                 (0..self.operands.len()).map(operand).find(|value| *value != Value::Null).unwrap_or(Value::Null)
             }
-            Operator::Compare(holds) => truth(compare(row, &operand(0), &operand(1)).map(holds)),
+            Operator::Compare(_) => truth(self.test(row)),
             Operator::In => {
                 let left = operand(0);
                 truth(any(
@@ -51,8 +78,8 @@ impl Expression {
             }
             Operator::Between => {
                 let value = operand(0);
-                let low = compare(row, &value, &operand(1)).map(Ordering::is_ge);
-                truth(all([low, compare(row, &value, &operand(2)).map(Ordering::is_le)].into_iter()))
+                let low = holds(row, &value, &operand(1), Ordering::is_ge);
+                truth(all([low, holds(row, &value, &operand(2), Ordering::is_le)].into_iter()))
             }
             operator => {
                 let (first, second) =
@@ -60,13 +87,20 @@ impl Expression {
                 if first == Value::Null || second == Value::Null {
                     return Value::Null;
                 }
-                apply(operator, first, &second).unwrap_or_else(|| row.unreadable())
+                match operator {
+                    Operator::ToLocalTimestamp(zone) => local_time(&first, &second, zone, row.record.timestamp_ms),
+                    _ => apply(operator, first, &second),
+                }
+                .unwrap_or_else(|| row.unreadable())
             }
         }
     }
 
     /// Returns `None` for NULL.
     pub(crate) fn test<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
+        if let (Operator::Compare(test), [one, other]) = (&self.operator, &self.operands[..]) {
+            return holds(row, &one.evaluate(row), &other.evaluate(row), *test);
+        }
         match self.evaluate(row) {
             Value::Boolean(truth) => return Some(truth),
             Value::Null => {}
@@ -76,8 +110,30 @@ impl Expression {
     }
 }
 
+fn holds(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>, test: fn(Ordering) -> bool) -> Option<bool> {
+    let order = compare(row, one, other)?;
+    if matches!(one, Value::Text(_))
+        && test(Ordering::Less) != test(Ordering::Greater)
+        && one.is_misordered(other, order)
+    {
+        row.remark(Remark::OrderedAsText);
+    }
+    Some(test(order))
+}
+
+/// Reads a text without an offset in a zone, and anything else as usual.
+fn local_time(value: &Value<'_>, spelling: &Value<'_>, zone: &TimeZone, near_ms: i64) -> Option<Value<'static>> {
+    let spelling = if let Value::Text(spelling) = spelling { spelling } else { "" };
+    let written = match value {
+        _ if spelling.contains('%') => Written::with_format(spelling, &value.clone().into_text())?,
+        Value::Text(text) if value.unquoted().is_none() => Written::parse(text)?,
+        _ => return value.to_time(spelling),
+    };
+    Value::from_nanoseconds(written.in_zone(zone, near_ms).nanoseconds())
+}
+
 fn compare(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>) -> Option<Ordering> {
-    if *one == Value::Null || *other == Value::Null {
+    if one.is_null() || other.is_null() {
         return None;
     }
     let order = one.compare(other);

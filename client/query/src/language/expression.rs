@@ -2,6 +2,7 @@
 
 use std::{cmp::Ordering, ops::Range};
 
+use jiff::tz::TimeZone;
 use regex::Regex;
 
 use super::error::{Mistake, mistake};
@@ -55,6 +56,8 @@ pub(crate) enum Field {
     Partition,
     Offset,
     Timestamp,
+    /// The time that the topic's settings name, and otherwise the timestamp.
+    Time,
     Key,
     Value,
     Headers,
@@ -113,6 +116,12 @@ pub(super) enum Operator {
     Cast(Type),
     /// Reads a time in the unit or the format that the second operand names.
     ToTimestamp,
+    /// The same for a device that writes the local time of a zone.
+    ToLocalTimestamp(TimeZone),
+    /// The value of a Sparkplug metric or a SenML entry, and its number among the paths of the query.
+    Metric(String, usize),
+    /// A level of the MQTT topic, from 1, or from -1 for the last.
+    MqttLevel(i64),
     Coalesce,
     Plain,
     Lower,
@@ -135,15 +144,24 @@ pub(crate) struct Expression {
 }
 
 impl Expression {
-    pub(super) fn new(operator: Operator, mut operands: Vec<Self>, at: Range<usize>) -> Result<Self, Mistake> {
+    /// `zone` is that of the dates in the text.
+    pub(super) fn new(
+        operator: Operator,
+        mut operands: Vec<Self>,
+        at: Range<usize>,
+        zone: Option<&TimeZone>,
+    ) -> Result<Self, Mistake> {
         let height = operands.iter().map(|operand| operand.height + 1).max().unwrap_or(0);
         if height > NESTING_MAX {
             return Err(too_deep(&at));
         }
-        let result = check(&operator, &mut operands)?;
+        let result = check(&operator, &mut operands, zone)?;
         let uses_value = matches!(
             operator,
-            Operator::Field(Field::Value) | Operator::Path(Field::Value, ..) | Operator::Element(..)
+            Operator::Field(Field::Value)
+                | Operator::Path(Field::Value, ..)
+                | Operator::Element(..)
+                | Operator::Metric(..)
         ) || operands.iter().any(|operand| operand.uses_value);
         Ok(Self { operator, operands, result, at, uses_value, height })
     }
@@ -157,10 +175,45 @@ impl Expression {
         matches!(self.operator, Operator::Literal(_))
     }
 
+    /// Whether it reads nothing of a record.
+    pub(crate) fn is_constant(&self) -> bool {
+        self.is_literal() || !self.operands.is_empty() && self.operands.iter().all(Self::is_constant)
+    }
+
     pub(crate) fn uses_key_or_headers(&self) -> bool {
         let is_own = |field| matches!(field, Field::Key | Field::Headers);
         matches!(self.operator, Operator::Field(field) | Operator::Path(field, ..) if is_own(field))
+            || matches!(self.operator, Operator::MqttLevel(_))
             || self.operands.iter().any(Self::uses_key_or_headers)
+    }
+
+    /// Whether it reads nothing but the value, the headers and the timestamp, which every copy of a record has unchanged.
+    pub(crate) fn uses_only_content(&self) -> bool {
+        let is_own = match self.operator {
+            Operator::Field(field) | Operator::Path(field, ..) => {
+                matches!(field, Field::Value | Field::Headers | Field::Timestamp)
+            }
+            Operator::MqttLevel(_) => false,
+            _ => true,
+        };
+        is_own && self.operands.iter().all(Self::uses_only_content)
+    }
+
+    /// Whether it reads something of a Sparkplug message that may depend on its birth.
+    pub(crate) fn needs_birth(&self) -> bool {
+        let is_own = match &self.operator {
+            Operator::Path(Field::Value, steps, _) | Operator::Element(_, steps, _) => {
+                !matches!(steps.last(), Some(Step::Member(name)) if name == "timestamp")
+            }
+            Operator::Metric(..) | Operator::Field(Field::Value) => true,
+            _ => false,
+        };
+        is_own || self.operands.iter().any(Self::needs_birth)
+    }
+
+    /// Whether both are the same place in a record.
+    pub(crate) fn is_same_path(&self, other: &Self) -> bool {
+        matches!((&self.operator, &other.operator), (Operator::Path(.., one), Operator::Path(.., two)) if one == two)
     }
 
     pub(crate) fn is_field(&self, names: &[String]) -> bool {
@@ -189,9 +242,9 @@ impl Expression {
     }
 
     /// Turns quoted text into a time.
-    fn read_as_time(&mut self) -> Result<(), Mistake> {
+    fn read_as_time(&mut self, zone: Option<&TimeZone>) -> Result<(), Mistake> {
         if let Operator::Literal(Value::Text(text)) = &self.operator {
-            let time = time::exact_date(text).or_else(|cause| mistake(&self.at, cause))?;
+            let time = time::exact_date(text, zone).or_else(|cause| mistake(&self.at, cause))?;
             let Some(time) = Value::from_nanoseconds(time) else {
                 return mistake(&self.at, "this time lies outside the years 0 to 9999");
             };
@@ -206,10 +259,13 @@ pub(super) fn too_deep(at: &Range<usize>) -> Mistake {
 }
 
 /// Checks that the operands can have the same type, and returns it if all that are not NULL do.
-fn common<'a>(operands: impl IntoIterator<Item = &'a mut Expression>) -> Result<Type, Mistake> {
+fn common<'a>(
+    operands: impl IntoIterator<Item = &'a mut Expression>,
+    zone: Option<&TimeZone>,
+) -> Result<Type, Mistake> {
     let mut operands: Vec<_> = operands.into_iter().collect();
     if operands.iter().any(|operand| operand.result == Type::Time) {
-        operands.iter_mut().try_for_each(|operand| operand.read_as_time())?;
+        operands.iter_mut().try_for_each(|operand| operand.read_as_time(zone))?;
     }
     let known = operands.iter().map(|operand| operand.result).find(|result| *result != Type::Any).unwrap_or(Type::Any);
     operands.iter().try_for_each(|operand| operand.require(known))?;
@@ -217,21 +273,21 @@ fn common<'a>(operands: impl IntoIterator<Item = &'a mut Expression>) -> Result<
     Ok(if operands.iter().all(|operand| operand.result == known) { known } else { Type::Any })
 }
 
-fn check_case(has_subject: bool, operands: &mut [Expression]) -> Result<Type, Mistake> {
+fn check_case(has_subject: bool, operands: &mut [Expression], zone: Option<&TimeZone>) -> Result<Type, Mistake> {
     let (first, last, mut tests, mut values) = (usize::from(has_subject), operands.len() - 1, Vec::new(), Vec::new());
     for (index, operand) in operands.iter_mut().enumerate() {
         let is_test = index == 0 || index < last && index % 2 == first;
         if is_test { &mut tests } else { &mut values }.push(operand);
     }
     match has_subject {
-        true => common(tests).map(drop)?,
+        true => common(tests, zone).map(drop)?,
         false => tests.iter().try_for_each(|test| test.require(Type::Boolean))?,
     }
-    common(values)
+    common(values, zone)
 }
 
 /// Checks the operands, and returns the type of the result.
-fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mistake> {
+fn check(operator: &Operator, operands: &mut [Expression], zone: Option<&TimeZone>) -> Result<Type, Mistake> {
     let all = |operands: &[Expression], wanted| operands.iter().try_for_each(|operand| operand.require(wanted));
     Ok(match operator {
         Operator::Literal(Value::Boolean(_)) | Operator::IsNull => Type::Boolean,
@@ -239,41 +295,50 @@ fn check(operator: &Operator, operands: &mut [Expression]) -> Result<Type, Mista
         Operator::Literal(Value::Double(_)) => Type::Double,
         Operator::Literal(Value::Text(_))
         | Operator::Field(Field::Topic | Field::Key)
-        | Operator::Path(Field::Headers, ..) => Type::Text,
-        Operator::Field(Field::Timestamp) => Type::Time,
+        | Operator::Path(Field::Headers, ..)
+        | Operator::MqttLevel(_) => Type::Text,
+        Operator::Field(Field::Timestamp | Field::Time) => Type::Time,
         Operator::Literal(_)
         | Operator::Field(_)
         | Operator::Path(..)
         | Operator::Element(..)
+        | Operator::Metric(..)
         | Operator::Result(_) => Type::Any,
         Operator::Aggregate(Function::Count) => Type::Integer,
         Operator::Aggregate(Function::Sum) if operands[0].result == Type::Integer => Type::Integer,
         Operator::Aggregate(Function::Sum) => all(operands, Type::Number).map(|()| Type::Number)?,
-        Operator::Aggregate(Function::Avg) => all(operands, Type::Number).map(|()| Type::Double)?,
+        Operator::Aggregate(Function::Avg | Function::Quantile(_) | Function::Increase) => {
+            operands[0].require(Type::Number).map(|()| Type::Double)?
+        }
         Operator::Aggregate(_) => operands[0].result,
-        Operator::Case | Operator::CaseOf => check_case(matches!(operator, Operator::CaseOf), operands)?,
+        Operator::Case | Operator::CaseOf => check_case(matches!(operator, Operator::CaseOf), operands, zone)?,
         Operator::Cast(to) => *to,
-        Operator::ToTimestamp => match operands.get(1).map(|spelling| (&spelling.operator, &spelling.at)) {
-            Some((Operator::Literal(Value::Text(text)), _))
-                if text.contains('%') || time::Unit::named(text).is_some() =>
-            {
-                Type::Time
+        Operator::ToTimestamp | Operator::ToLocalTimestamp(_) => {
+            match operands.get(1).map(|spelling| (&spelling.operator, &spelling.at)) {
+                Some((Operator::Literal(Value::Text(text)), _))
+                    if text.contains('%') || time::Unit::named(text).is_some() =>
+                {
+                    Type::Time
+                }
+                Some((_, at)) => {
+                    return mistake(
+                        at,
+                        format!(
+                            "write {} in single quotes, a format such as '%d/%m/%Y', or a zone such as 'Europe/Berlin'",
+                            time::Unit::NAMES
+                        ),
+                    );
+                }
+                None => Type::Time,
             }
-            Some((_, at)) => {
-                return mistake(
-                    at,
-                    format!("write {} in single quotes, or a format such as '%d/%m/%Y'", time::Unit::NAMES),
-                );
-            }
-            None => Type::Time,
-        },
+        }
         Operator::And | Operator::Or | Operator::Not => all(operands, Type::Boolean).map(|()| Type::Boolean)?,
         Operator::Like(..) => all(operands, Type::Text).map(|()| Type::Boolean)?,
         Operator::Plain => Type::Text,
         Operator::Lower | Operator::Upper => all(operands, Type::Text).map(|()| Type::Text)?,
         Operator::Abs | Operator::Round | Operator::Floor => all(operands, Type::Number).map(|()| Type::Number)?,
-        Operator::Compare(_) | Operator::In | Operator::Between => common(operands).map(|_| Type::Boolean)?,
-        Operator::Coalesce => common(operands)?,
+        Operator::Compare(_) | Operator::In | Operator::Between => common(operands, zone).map(|_| Type::Boolean)?,
+        Operator::Coalesce => common(operands, zone)?,
         Operator::Arithmetic(operator) => {
             all(operands, Type::Number)?;
             match [operands[0].result, operands[1].result] {

@@ -6,7 +6,7 @@ use super::{
     expression::Operator,
     lexer::tokens,
 };
-use crate::{QueryError, Selected, summary::Function};
+use crate::{QueryError, Selected, summary::Column};
 
 /// The name of a summary's first column.
 pub(crate) const WINDOW_START: &str = "window_start";
@@ -16,7 +16,7 @@ pub(crate) struct Grouping<'a> {
     /// The texts of `select` and of `group-by`.
     pub texts: [&'a str; 2],
     pub groups: &'a [Selected],
-    pub aggregates: Vec<(Function, Expression)>,
+    pub aggregates: Vec<Column>,
 }
 
 impl Grouping<'_> {
@@ -56,10 +56,20 @@ impl Grouping<'_> {
         let number = match (group, &expression.operator) {
             (Some(index), _) => 1 + index,
             (_, Operator::Aggregate(function)) => {
-                self.aggregates.push((*function, expression.operands.remove(0)));
+                let operand = expression.operands.remove(0);
+                let repeats_operand = self.aggregates.last().is_some_and(|last| last.operand.is_same_path(&operand));
+                let counter = expression.operands.pop();
+                self.aggregates.push(Column { function: *function, operand, repeats_operand, counter });
                 self.groups.len() + self.aggregates.len()
             }
-            (_, Operator::Field(_) | Operator::Path(..) | Operator::Element(..)) => {
+            (
+                _,
+                Operator::Field(_)
+                | Operator::Path(..)
+                | Operator::Element(..)
+                | Operator::Metric(..)
+                | Operator::MqttLevel(_),
+            ) => {
                 let message =
                     "a row of a summary has many records; group by this, or put it into a function such as LAST";
                 return mistake(&expression.at, message);

@@ -12,11 +12,13 @@ mod parser;
 mod selector;
 #[cfg(test)]
 mod tests;
+mod times;
 
 pub use error::QueryError;
 pub(crate) use expression::{Arithmetic, Expression, Field, Step};
 pub use expression::{NESTING_MAX, Type};
 pub(crate) use grouping::Grouping;
+pub(crate) use parser::{Array, Names, Parser};
 pub use parser::{COLUMNS_MAX, TEXT_BYTES_MAX};
-pub(crate) use parser::{Names, Parser};
 pub use selector::Selector;
+pub(crate) use times::{ALL_TIMES, common_times};

@@ -8,9 +8,11 @@
 //! ```
 
 mod calls;
+mod doubts;
 
 use std::{cmp::Ordering, ops::Range};
 
+use jiff::tz::TimeZone;
 use regex::RegexBuilder;
 
 use super::{
@@ -28,11 +30,12 @@ pub const COLUMNS_MAX: usize = 256;
 /// The memory for one pattern of `LIKE`.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
 
-const FIELDS: [(&str, Field); 7] = [
+const FIELDS: [(&str, Field); 8] = [
     ("topic", Field::Topic),
     ("partition", Field::Partition),
     ("offset", Field::Offset),
     ("timestamp", Field::Timestamp),
+    ("time", Field::Time),
     ("key", Field::Key),
     ("value", Field::Value),
     ("headers", Field::Headers),
@@ -40,13 +43,22 @@ const FIELDS: [(&str, Field); 7] = [
 
 type Parsed<T = Expression> = Result<T, Mistake>;
 
+/// A path to an array, with its number.
+pub(crate) type Array = (Field, Vec<Step>, usize);
+
 /// What the clauses of a query refer to.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names {
     /// The text of each path.
     pub paths: Vec<String>,
     /// The path of each array in `UNNEST`.
-    pub arrays: Vec<(Field, Vec<Step>, usize)>,
+    pub arrays: Vec<Array>,
+    /// The members of the value with which paths begin.
+    pub members: Vec<String>,
+    /// The zone of the dates that name none.
+    pub zone: Option<TimeZone>,
+    /// Sentences about what was probably meant otherwise.
+    pub doubts: Vec<String>,
     pub has_aggregate: bool,
     /// Whether the text is a JMS selector, in which each name is a property.
     pub is_selector: bool,
@@ -125,6 +137,7 @@ impl<'a> Parser<'a> {
                         column_name(*field, steps)
                     }
                     Operator::Element(_, steps, _) => column_name(Field::Value, steps),
+                    Operator::Metric(name, _) => name.clone(),
                     _ => self.text[self.since(start)].to_owned(),
                 };
                 Selected { name, expression: Some(expression) }
@@ -314,6 +327,11 @@ impl<'a> Parser<'a> {
         };
         self.next += 1;
         let steps = self.steps(start, field)?;
+        if let (Field::Value, Some(Step::Member(name))) = (field, steps.first())
+            && !self.names.members.contains(name)
+        {
+            self.names.members.push(name.clone());
+        }
         let operator = if steps.is_empty() {
             Operator::Field(field)
         } else {
@@ -408,8 +426,9 @@ impl<'a> Parser<'a> {
         parsed
     }
 
-    fn build(&self, start: usize, operator: Operator, operands: Vec<Expression>) -> Parsed {
-        Expression::new(operator, operands, self.since(start))
+    fn build(&mut self, start: usize, operator: Operator, operands: Vec<Expression>) -> Parsed {
+        self.names.doubts.extend(doubts::about(&operator, &operands, self.text));
+        Expression::new(operator, operands, self.since(start), self.names.zone.as_ref())
     }
 
     fn peek(&self) -> &Token<'a> {

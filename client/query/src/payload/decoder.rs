@@ -1,16 +1,12 @@
 //! Replaces the binary keys and values of records by JSON, and counts the records in which that fails.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use prost_reflect::MessageDescriptor;
 use tidemark_client::{Client, Record};
 
-use super::{
-    Births, Payload, cbor, protobuf, senml,
-    sparkplug::{self, Address},
-    values::Decoded,
-};
+use super::{Births, Payload, for_each_part, protobuf, sparkplug::Address, values::Decoded};
 use crate::{
     AvroSchema, Count, Query, SchemaError, SchemaSource,
     avro::{Schemas, Side, Undecoded},
@@ -23,8 +19,14 @@ type Converted = Option<Result<(Arc<AvroSchema>, Decoded), String>>;
 /// Decodes a sequence of records.
 #[derive(Debug)]
 pub struct Decoder {
-    source: Option<SchemaSource>,
+    pub(crate) source: Option<SchemaSource>,
     payload: Option<Payload>,
+    /// The formats of the topics whose settings differ.
+    others: BTreeMap<String, Option<Payload>>,
+    /// The value of the last record, if its JSON lacks something.
+    original: Option<Bytes>,
+    /// Whether the last record has become several values, one on each line.
+    has_lines: bool,
     pub(crate) births: Option<Births>,
     pub(crate) patience: Duration,
     /// The topic of the last record, the subjects of its keys and values, and their schemas.
@@ -47,9 +49,15 @@ impl Decoder {
 
     /// Like [`Self::new`], and also decodes the payload that the query names. Returns `None` if there is nothing to do.
     pub fn for_query(query: &Query, client: &Client, source: Option<SchemaSource>) -> Option<Self> {
-        let births = matches!(query.payload, Some(Payload::Sparkplug)).then(|| Births::new(client.clone()));
-        (source.is_some() || query.payload.is_some())
-            .then(|| Self { births, ..Self::with(source, query.payload.clone()) })
+        let payloads = || query.each().filter_map(|own| own.payload.as_ref());
+        let births =
+            payloads().any(|payload| matches!(payload, Payload::Sparkplug)).then(|| Births::new(client.clone()));
+        let others = query.others.iter().map(|(topic, own)| (topic.clone(), own.payload.clone())).collect();
+        (source.is_some() || payloads().next().is_some()).then(|| Self {
+            births,
+            others,
+            ..Self::with(source, query.payload.clone())
+        })
     }
 
     /// Creates a decoder that needs no cluster. It knows no registry, and no aliases of Sparkplug.
@@ -58,8 +66,20 @@ impl Decoder {
     }
 
     fn with(source: Option<SchemaSource>, payload: Option<Payload>) -> Self {
-        let (births, patience, current, stated, pending, undecoded, partly_decoded) = Default::default();
-        Self { source, payload, births, patience, current, stated, pending, undecoded, partly_decoded }
+        Self {
+            source,
+            payload,
+            others: BTreeMap::new(),
+            original: None,
+            has_lines: false,
+            births: None,
+            patience: Duration::ZERO,
+            current: None,
+            stated: Default::default(),
+            pending: Default::default(),
+            undecoded: Count::default(),
+            partly_decoded: Count::default(),
+        }
     }
 
     /// Lets an unknown schema arrive within 30 s, because a mirror may copy a record before its schema.
@@ -83,6 +103,8 @@ impl Decoder {
         partition: i32,
         record: &mut Record,
     ) -> Result<Option<Arc<AvroSchema>>, SchemaError> {
+        self.original = None;
+        self.has_lines = false;
         let value = match self.convert(topic, record, Side::Value, self.patience).await? {
             None => self.convert_payload(topic, partition, record).await?,
             registered => registered,
@@ -96,8 +118,9 @@ impl Decoder {
         }
         let place = (topic, partition, record.offset);
         match value {
-            Some(Ok((schema, Decoded { json, lack }))) => {
-                record.value = Some(json.into());
+            Some(Ok((schema, Decoded { json, lack, has_lines }))) => {
+                self.original = record.value.replace(json.into()).filter(|_| lack.is_some());
+                self.has_lines = has_lines;
                 lack.iter().for_each(|lack| self.partly_decoded.add(place, lack));
                 return Ok(Some(schema));
             }
@@ -105,6 +128,32 @@ impl Decoder {
             None => {}
         }
         Ok(None)
+    }
+
+    /// Returns the value that the last record had, if it was decoded only in part.
+    #[doc(hidden)]
+    pub fn original(&self) -> Option<&Bytes> {
+        self.original.as_ref()
+    }
+
+    /// Passes the record that was decoded last to `visit`, or a record for each of its values if it has several.
+    #[doc(hidden)]
+    #[inline]
+    pub fn for_each_part(this: Option<&Self>, record: &Record, visit: impl FnMut(&Record)) {
+        for_each_part(record, this.is_some_and(|decoder| decoder.has_lines), visit);
+    }
+
+    /// Returns the Sparkplug births of a topic, if one was found since the last call.
+    #[doc(hidden)]
+    pub fn changed_births(&mut self, topic: &str) -> Option<Vec<u8>> {
+        let births = self.births.as_mut()?;
+        births.take_changed().then(|| births.encode(topic, false))
+    }
+
+    /// Adds what [`Self::changed_births`] has returned.
+    #[doc(hidden)]
+    pub fn restore_births(&mut self, topic: &str, bytes: &[u8]) -> Result<(), String> {
+        self.births.as_mut().map_or(Ok(()), |births| births.restore(topic, bytes))
     }
 
     /// Returns a sentence about the records that could not be decoded, if there are any.
@@ -135,7 +184,7 @@ impl Decoder {
         Ok(Some(match schemas.get(&subjects[side as usize], id, patience).await? {
             Ok(schema) => match &schema.proto_file {
                 Some(file) => self.convert_registered_protobuf(file, record, side, data),
-                None => schema.to_json(data).map(|json| (schema, Decoded { json, lack: None })),
+                None => schema.to_json(data).map(|json| (schema, Decoded { json, ..Decoded::default() })),
             },
             Err(Undecoded::Final(cause)) => Err(cause),
             Err(Undecoded::Pending(cause)) => Err(self.pending[side as usize].insert(cause).clone()),
@@ -154,44 +203,28 @@ impl Decoder {
         protobuf::to_json(&message, data).map(|decoded| (self.schema_of(side, Some(message)), decoded))
     }
 
-    /// JSON passes as it is, because the devices of one topic often differ.
     async fn convert_payload(
         &mut self,
         topic: &str,
         partition: i32,
         record: &Record,
     ) -> Result<Converted, SchemaError> {
-        let (Some(payload), Some(data)) = (&self.payload, &record.value) else { return Ok(None) };
-        let (message, decoded) = match payload {
-            Payload::Cbor => (None, cbor::to_json(data)),
-            Payload::SenMl => (None, senml::to_json(data, record.timestamp_ms)),
-            Payload::Protobuf(message) => match Side::Value.split(record) {
-                // No message begins with a zero byte, so a registry's serializer has written this one.
-                Some((_, data)) => {
-                    return Ok(Some(self.convert_registered_protobuf(
-                        &message.parent_file(),
-                        record,
-                        Side::Value,
-                        data,
-                    )));
-                }
-                None => (Some(message.clone()), protobuf::to_json(message, data)),
-            },
-            Payload::Sparkplug => {
-                let address = Address::of(record);
-                let birth = match (address, &mut self.births) {
-                    (Some(address), Some(births)) => births.before((topic, partition), record, address).await?,
-                    (None, _) if sparkplug::mqtt_topic(record).is_some() => return Ok(None),
-                    _ => None,
-                };
-                (None, sparkplug::to_json(data, address, birth))
-            }
-        };
-        let is_pack = |text: &str| matches!(payload, Payload::SenMl) && text.starts_with('[');
-        if decoded.is_err() && json::of(data).is_some_and(|text| !is_pack(text)) {
-            return Ok(None);
+        let Some(payload) = self.others.get(topic).unwrap_or(&self.payload) else { return Ok(None) };
+        let message = if let Payload::Protobuf(message) = payload { Some(message.clone()) } else { None };
+        // No message begins with a zero byte, so a registry's serializer has written this one.
+        if let Some((message, (_, data))) = message.as_ref().zip(Side::Value.split(record)) {
+            return Ok(Some(self.convert_registered_protobuf(&message.parent_file(), record, Side::Value, data)));
         }
-        Ok(Some(decoded.map(|decoded| (self.schema_of(Side::Value, message), decoded))))
+        let birth = match (payload, &mut self.births) {
+            (Payload::Sparkplug, Some(births))
+                if let Some(address) = Address::of(record).filter(|_| record.value.is_some()) =>
+            {
+                births.before((topic, partition), record, address).await?
+            }
+            _ => None,
+        };
+        let decoded = payload.decode(record, birth.as_deref());
+        Ok(decoded.map(|decoded| decoded.map(|decoded| (self.schema_of(Side::Value, message), decoded))))
     }
 
     fn schema_of(&mut self, side: Side, message: Option<MessageDescriptor>) -> Arc<AvroSchema> {

@@ -1,13 +1,13 @@
 //! Converts Sparkplug B to JSON. Data messages may leave out the names and the types that their birth message has.
 
-use std::{collections::BTreeMap, io::Read};
+use std::io::Read;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidemark_client::Record;
 
 use super::{
+    birth::Birth,
     sparkplug_messages::{DataSet, List, Metric, Payload, Properties, Property, Scalar, Template},
     values::{self, Decoded, PAYLOAD_BYTES_MAX},
 };
@@ -15,8 +15,6 @@ use super::{
 pub(super) const NAMESPACE: &str = "spBv1.0/";
 const DEPTH_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 1024;
-/// The memory for the names of one birth message.
-const BIRTH_BYTES_MAX: usize = 8 << 20;
 const UNFIT: &str = "the data is not Sparkplug B";
 
 /// The numbers of types. Those of arrays follow the same order from Int8 to DateTime.
@@ -59,49 +57,17 @@ impl<'a> Address<'a> {
     }
 }
 
-pub(super) fn mqtt_topic(record: &Record) -> Option<&[u8]> {
+pub(crate) fn mqtt_topic(record: &Record) -> Option<&[u8]> {
     record.headers.iter().rfind(|header| header.name == "mqtt-topic")?.value.as_deref()
 }
 
-/// What a birth message defines. Routes store it, so its names must stay.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Birth {
-    names: BTreeMap<u64, String>,
-    /// The members of a template follow its name after a slash.
-    types: BTreeMap<String, u32>,
-    pub bytes: usize,
-}
-
-impl Birth {
-    pub fn parse(data: &Bytes) -> Result<Self, String> {
-        let mut birth = Self::default();
-        birth.add(payload(data)?.metrics, "", 0).map(|()| birth)
-    }
-
-    fn add(&mut self, metrics: Vec<Bytes>, parent: &str, depth: usize) -> Result<(), String> {
-        for metric in metrics {
-            let Metric { name: Some(name), alias, datatype, template, .. } = nested(metric, depth)? else { continue };
-            let path = path_of(parent, &name)?;
-            self.bytes += 128 + name.len() + path.len();
-            if self.bytes > BIRTH_BYTES_MAX {
-                return Err("the birth message has too many metrics".to_owned());
-            } else if let Some(template) = template {
-                self.add(nested::<Template>(template, depth)?.metrics, &path, depth + 1)?;
-            }
-            self.names.extend(alias.map(|alias| (alias, name)));
-            self.types.extend(datatype.map(|datatype| (path, datatype)));
-        }
-        Ok(())
-    }
-}
-
-fn path_of(parent: &str, name: &str) -> Result<String, String> {
+pub(super) fn path_of(parent: &str, name: &str) -> Result<String, String> {
     let fits = parent.len() + name.len() <= NAME_BYTES_MAX;
     fits.then(|| format!("{parent}/{name}"))
         .ok_or_else(|| format!("the name of a metric has over {NAME_BYTES_MAX} bytes"))
 }
 
-fn nested<M: prost::Message + Default>(data: Bytes, depth: usize) -> Result<M, String> {
+pub(super) fn nested<M: prost::Message + Default>(data: Bytes, depth: usize) -> Result<M, String> {
     if depth > DEPTH_MAX {
         Err(format!("the data is nested over {DEPTH_MAX} levels deep"))
     } else {
@@ -110,7 +76,7 @@ fn nested<M: prost::Message + Default>(data: Bytes, depth: usize) -> Result<M, S
 }
 
 /// Eclipse Tahu and Ignition can wrap a compressed payload in another.
-fn payload(data: &Bytes) -> Result<Payload, String> {
+pub(super) fn payload(data: &Bytes) -> Result<Payload, String> {
     values::bounded(data)?;
     let outer: Payload = nested(data.clone(), 0)?;
     let Some(body) = outer.body.as_deref().filter(|_| outer.uuid() == "SPBV1.0_COMPRESSED") else { return Ok(outer) };
@@ -168,22 +134,23 @@ impl Metrics<'_> {
 
     fn write_one(self, out: &mut Decoded, metric: Metric) -> Result<(), String> {
         let Metric { name, alias, int, long, float, double, boolean, text, .. } = metric;
-        let name = name.as_ref().filter(|name| !name.is_empty()).or_else(|| self.birth?.names.get(&alias?));
-        let path = path_of(self.parent, name.map_or("", String::as_str))?;
-        let datatype = metric.datatype.filter(|number| *number != 0).or_else(|| self.birth?.types.get(&path).copied());
+        let name = name.as_deref().filter(|name| !name.is_empty()).or_else(|| self.birth?.name_of(alias?));
+        let path = path_of(self.parent, name.unwrap_or_default())?;
+        let datatype = metric.datatype.filter(|number| *number != 0).or_else(|| self.birth?.type_of(&path));
         // Only its type tells whether an integer has a sign.
-        if name.is_none() || datatype.is_none() && (int.is_some() || long.is_some()) {
+        let bits = long.or(int.map(u64::from)).filter(|_| datatype.is_none());
+        if name.is_none() || bits.is_some() {
             let metric = name.map_or_else(|| format!("the alias {}", alias.unwrap_or(0)), |name| format!("{name:?}"));
             out.lack.get_or_insert_with(|| format!("no birth message in the topic defines {metric}"));
         }
         let (timestamp, depth) = (metric.timestamp.or(self.timestamp), self.depth + 1);
         open(
             out,
-            json!({"name": name, "alias": alias, "timestamp": timestamp.map(time), "is_historical": metric.is_historical}),
+            json!({"name": name, "alias": alias, "timestamp": timestamp.map(time), "is_historical": metric.is_historical, "bits": bits}),
         )?;
         out.name("value")?;
         match (metric.template, metric.data_set, metric.bytes) {
-            _ if metric.is_null == Some(true) => out.write(&())?,
+            _ if metric.is_null == Some(true) || bits.is_some() => out.write(&())?,
             (Some(template), ..) => Metrics { birth: self.birth, timestamp, parent: &path, depth }
                 .write(out, nested::<Template>(template, depth)?.metrics)?,
             (_, Some(data_set), _) => write_rows(out, nested(data_set, depth)?)?,

@@ -9,10 +9,12 @@ const JSON_BYTES_MAX: usize = 16 << 20;
 
 /// A payload as JSON.
 #[derive(Debug, Default)]
-pub(super) struct Decoded {
+pub(crate) struct Decoded {
     pub json: Vec<u8>,
     /// What the JSON lacks.
     pub lack: Option<String>,
+    /// Whether the JSON has one value on each of several lines.
+    pub has_lines: bool,
 }
 
 impl Decoded {

@@ -1,14 +1,22 @@
 //! The state of one aggregate in one row. Its result does not depend on the order in which the records are added,
 //! except for the last digit of a sum of doubles.
 
+use std::cmp::Ordering;
+
+use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 
-use crate::{Row, Value};
+use super::{
+    Column,
+    counters::{CounterId, Counters, LastReadings},
+    quantiles::Quantiles,
+};
+use crate::{Row, Type, Value, row::Remark};
 
 /// The longest value of a group, and of `MIN`, `MAX`, `FIRST` and `LAST`. A longer one counts as unreadable.
 const VALUE_BYTES_MAX: usize = 16 << 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Function {
     Count,
     Sum,
@@ -17,6 +25,9 @@ pub(crate) enum Function {
     Max,
     First,
     Last,
+    /// The share, from 0 to 1.
+    Quantile(f64),
+    Increase,
 }
 
 impl Function {
@@ -30,6 +41,8 @@ impl Function {
             "MAX" => Self::Max,
             "FIRST" => Self::First,
             "LAST" => Self::Last,
+            "MEDIAN" | "PERCENTILE" => Self::Quantile(0.5),
+            "INCREASE" => Self::Increase,
             _ => return None,
         })
     }
@@ -45,19 +58,65 @@ pub(super) enum Aggregate {
     Count(i64),
     /// The count, the sum of the integers, and the sum of the doubles with its rounding error.
     Sum(i64, i128, Option<(f64, f64)>),
-    /// The JSON of a value.
-    Chosen(Box<str>, Place),
+    /// The JSON of a value. If it is a number, most others can be ruled out by its nearest double.
+    Chosen(CompactString, Place, #[serde(skip, default = "unknown")] f64),
+    Quantiles(Box<Quantiles>),
+    Counters(Box<Counters>),
 }
 
-/// Returns the JSON of a value, unless that is too long to keep.
-pub(super) fn stored(row: &Row<'_>, value: &Value<'_>) -> Option<Box<str>> {
-    let mut out = Vec::new();
-    value.write_json(&mut out);
-    if out.len() > VALUE_BYTES_MAX {
-        row.unreadable();
-        return None;
+fn unknown() -> f64 {
+    f64::NAN
+}
+
+/// The value of an aggregate's operand, with the number that it stands for.
+pub(super) struct Operand<'a> {
+    pub value: Value<'a>,
+    number: Option<Option<Value<'static>>>,
+}
+
+impl<'a> Operand<'a> {
+    pub fn new(value: Value<'a>) -> Self {
+        Self { value, number: None }
     }
-    String::from_utf8(out).ok().map(Into::into)
+
+    /// A number in quotes counts, unless the query has made it text.
+    #[inline]
+    fn number(&mut self, column: &Column, row: &Row<'_>) -> Option<&Value<'static>> {
+        let unquoted = |value: &Value<'_>| {
+            let number = value.unquoted().filter(|_| column.operand.result != Type::Text)?.number();
+            number.inspect(|_| row.remark(Remark::Unquoted))
+        };
+        self.number.get_or_insert_with(|| self.value.number().or_else(|| unquoted(&self.value))).as_ref()
+    }
+
+    /// Returns the reading of a counter.
+    pub fn exact_double(&mut self, column: &Column, row: &Row<'_>) -> Option<f64> {
+        self.number(column, row)?.exact_double()
+    }
+}
+
+/// Appends the JSON of a value, unless that is too long to keep.
+#[inline]
+pub(super) fn store(out: &mut CompactString, row: &Row<'_>, value: &Value<'_>) -> Option<()> {
+    let needs_no_escape = |text: &str| text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
+    match value {
+        Value::Digits(digits) if digits.len() <= VALUE_BYTES_MAX => out.push_str(digits),
+        Value::Text(text) if text.len() + 2 <= VALUE_BYTES_MAX && needs_no_escape(text) => {
+            out.push('"');
+            out.push_str(text);
+            out.push('"');
+        }
+        _ => {
+            let mut json = Vec::new();
+            value.write_json(&mut json);
+            if json.len() > VALUE_BYTES_MAX {
+                row.unreadable();
+                return None;
+            }
+            out.push_str(str::from_utf8(&json).ok()?);
+        }
+    }
+    Some(())
 }
 
 /// Among values that cannot be compared, numbers count. A text such as `ERR` thus hides no reading.
@@ -70,55 +129,111 @@ fn rank(value: &Value<'_>) -> Option<u8> {
 }
 
 impl Aggregate {
-    pub fn add(&mut self, function: Function, value: &Value<'_>, row: &Row<'_>, time_ms: i64) {
+    /// Adds a value that is not null to anything but a counter.
+    #[inline]
+    pub fn add(&mut self, column: &Column, operand: &mut Operand<'_>, row: &Row<'_>, time_ms: i64) {
         let place = (time_ms, row.partition, row.record.offset);
-        let is_chosen = match (function, &mut *self) {
-            _ if *value == Value::Null => return,
-            (Function::Count, Self::Count(count)) => return *count += 1,
-            (Function::Count, _) => return *self = Self::Count(1),
-            (Function::Sum | Function::Avg, _) => return self.add_number(value, row),
-            (Function::First, Self::Chosen(_, known)) => place < *known,
-            (Function::Last, Self::Chosen(_, known)) => place >= *known,
-            (Function::Min | Function::Max, _) if rank(value).is_none() => return drop(row.unreadable()),
-            (_, Self::Chosen(known, _)) => {
-                let known = Value::from_json(known);
-                match value.compare(&known) {
-                    Some(order) => order.is_ne() && order.is_lt() == (function == Function::Min),
-                    None => {
-                        row.unreadable();
-                        rank(value) > rank(&known)
-                    }
+        match (column.function, &mut *self) {
+            (Function::Count, Self::Count(count)) => *count += 1,
+            (Function::Count, _) => *self = Self::Count(1),
+            (Function::Sum | Function::Avg, _) => self.add_number(operand.number(column, row), row),
+            (Function::Quantile(_), _) => self.add_to_quantiles(operand.number(column, row), row),
+            (Function::First, Self::Chosen(_, known, _)) if place >= *known => {}
+            (Function::Last, Self::Chosen(_, known, _)) if place < *known => {}
+            (Function::Min | Function::Max, known) => {
+                let double = operand.number(column, row).and_then(Value::double).unwrap_or(unknown());
+                let wanted = if column.function == Function::Min { Ordering::Less } else { Ordering::Greater };
+                if matches!(known, Self::Chosen(.., known) if double.partial_cmp(known) == Some(wanted.reverse())) {
+                    return;
+                }
+                let unquoted = operand.value.unquoted().filter(|_| !double.is_nan());
+                let value = unquoted.as_ref().unwrap_or(&operand.value);
+                if self.is_outdone_by(value, wanted, row) {
+                    self.choose(value, place, double, row);
                 }
             }
-            _ => true,
-        };
-        if is_chosen && let Some(json) = stored(row, value) {
-            *self = Self::Chosen(json, place);
+            _ => self.choose(&operand.value, place, unknown(), row),
         }
     }
 
-    fn add_number(&mut self, value: &Value<'_>, row: &Row<'_>) {
-        let (count, mut integers, mut doubles) =
-            if let Self::Sum(count, integers, doubles) = *self { (count, integers, doubles) } else { (0, 0, None) };
-        match value.number() {
-            Some(Value::Integer(number)) => integers += i128::from(number),
-            Some(Value::Double(number)) => {
+    fn is_outdone_by(&self, value: &Value<'_>, wanted: Ordering, row: &Row<'_>) -> bool {
+        if rank(value).is_none() {
+            row.unreadable();
+            return false;
+        }
+        let Self::Chosen(known, ..) = self else { return true };
+        let known = Value::from_json(known);
+        let Some(order) = value.compare(&known) else {
+            row.unreadable();
+            return rank(value) > rank(&known);
+        };
+        if value.is_misordered(&known, order) {
+            row.remark(Remark::OrderedAsText);
+        }
+        order == wanted
+    }
+
+    fn choose(&mut self, value: &Value<'_>, place: Place, double: f64, row: &Row<'_>) {
+        let mut json = CompactString::default();
+        if store(&mut json, row, value).is_some() {
+            *self = Self::Chosen(json, place, if matches!(value, Value::Time(_)) { unknown() } else { double });
+        }
+    }
+
+    #[inline]
+    fn add_number(&mut self, number: Option<&Value<'_>>, row: &Row<'_>) {
+        let Some(number) = number else { return drop(row.unreadable()) };
+        if !matches!(self, Self::Sum(..)) {
+            *self = Self::Sum(0, 0, None);
+        }
+        let Self::Sum(count, integers, doubles) = self else { return };
+        *count += 1;
+        match *number {
+            Value::Integer(number) => *integers += i128::from(number),
+            Value::Double(number) => {
                 // This is Neumaier's summation.
                 let (sum, error) = doubles.unwrap_or_default();
                 let (large, small) = if sum.abs() >= number.abs() { (sum, number) } else { (number, sum) };
-                doubles = Some((sum + number, error + (large - (sum + number) + small)));
+                *doubles = Some((sum + number, error + (large - (sum + number) + small)));
             }
-            _ => return drop(row.unreadable()),
+            _ => {}
         }
-        *self = Self::Sum(count + 1, integers, doubles);
     }
 
-    pub fn result(&self, function: Function) -> Value<'_> {
+    fn add_to_quantiles(&mut self, number: Option<&Value<'_>>, row: &Row<'_>) {
+        let Some(number) = number.and_then(Value::double) else { return drop(row.unreadable()) };
+        if !matches!(self, Self::Quantiles(_)) {
+            *self = Self::Quantiles(Box::new(Quantiles::new()));
+        }
+        if let Self::Quantiles(all) = self
+            && !all.add(number)
+        {
+            row.unreadable();
+        }
+    }
+
+    /// Returns the readings of `INCREASE`.
+    pub fn counters(&mut self) -> Option<&mut Counters> {
+        if matches!(self, Self::Empty) {
+            *self = Self::Counters(Box::default());
+        }
+        if let Self::Counters(counters) = self { Some(counters) } else { None }
+    }
+
+    pub fn counter_ids(&self) -> impl Iterator<Item = CounterId> {
+        (if let Self::Counters(counters) = self { Some(counters.ids()) } else { None }).into_iter().flatten()
+    }
+
+    pub fn result(&self, function: Function, last: &mut LastReadings) -> Value<'_> {
         match self {
             Self::Empty if function == Function::Count => Value::Integer(0),
             Self::Empty => Value::Null,
             Self::Count(count) => Value::Integer(*count),
-            Self::Chosen(json, _) => Value::from_json(json),
+            Self::Chosen(json, ..) => Value::from_json(json),
+            Self::Quantiles(all) => {
+                Value::from_double(all.at(if let Function::Quantile(share) = function { share } else { 0.5 }))
+            }
+            Self::Counters(counters) => last.finish(counters).map_or(Value::Null, Value::from_double),
             Self::Sum(count, integers, doubles) => {
                 let sum = *integers as f64 + doubles.map_or(0.0, |(sum, error)| sum + error);
                 match i64::try_from(*integers) {
@@ -131,7 +246,14 @@ impl Aggregate {
     }
 
     /// Returns about the memory that it takes.
+    #[inline]
     pub fn bytes(&self) -> usize {
-        size_of::<Self>() + if let Self::Chosen(json, _) = self { json.len().max(16) + 16 } else { 0 }
+        size_of::<Self>()
+            + match self {
+                Self::Chosen(json, ..) if json.is_heap_allocated() => json.len() + 32,
+                Self::Quantiles(all) => all.bytes(),
+                Self::Counters(counters) => counters.bytes(),
+                _ => 0,
+            }
     }
 }

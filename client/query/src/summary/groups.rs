@@ -1,23 +1,32 @@
 //! The unfinished rows of a summary, sorted by window and group.
 
-use std::collections::BTreeMap;
+use std::hash::Hasher;
 
+use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 use tidemark_client::Record;
 
-use super::{Plan, aggregate::Aggregate};
-use crate::{Query, Row, Type, Value, filter::json_header, json};
+use super::{
+    Column, Function, Plan,
+    aggregate::{Aggregate, Operand},
+    counters::{CounterId, LastReadings, Point},
+    rows::Rows,
+};
+use crate::{Query, Row, Type, Value, filter::json_header, json, row::Remark};
 
 /// The memory of a row besides its group and its aggregates.
-const ROW_BYTES: usize = 128;
+const ROW_BYTES: usize = 160;
+/// About this many readings of a counter are kept in a row: for a range, and while records still arrive.
+const POINTS_OF_RANGE: usize = 4096;
+const POINTS_OF_STREAM: usize = 128;
 
 /// Identifies a row of a summary.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupKey {
     /// The start of the window, or 0 in a summary without windows.
     pub start_ms: i64,
     /// The values of `group-by` as a JSON array.
-    pub(super) group: Box<str>,
+    pub(super) group: CompactString,
 }
 
 /// A matching record, or one of its elements, on its way into a summary.
@@ -25,7 +34,7 @@ pub struct GroupKey {
 pub struct Reading<'r, 'a> {
     /// The row to which it belongs.
     pub key: GroupKey,
-    pub(super) time_ms: i64,
+    pub(crate) time_ms: i64,
     pub(super) row: &'r Row<'a>,
     pub(super) plan: &'a Plan,
 }
@@ -33,9 +42,39 @@ pub struct Reading<'r, 'a> {
 /// Rows to which readings can still be added. All must come from the same query.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Groups {
-    rows: BTreeMap<GroupKey, Box<[Aggregate]>>,
+    rows: Rows,
+    #[serde(default, skip_serializing_if = "LastReadings::is_empty")]
+    last: LastReadings,
     #[serde(skip)]
     bytes: usize,
+    #[serde(skip)]
+    pub(super) is_streaming: bool,
+}
+
+impl<'a> Reading<'_, 'a> {
+    /// Returns the counter of a column, and its reading. A counter belongs to one topic and one key, unless the column names it.
+    fn counter(&self, (number, column): (usize, &'a Column)) -> Option<(CounterId, Point)> {
+        let mut operand = Operand::new(column.operand.evaluate(self.row));
+        let value = if operand.value.is_null() { return None } else { operand.exact_double(column, self.row) };
+        let Some(value) = value else {
+            self.row.unreadable();
+            return None;
+        };
+        let named = column.counter.as_ref().map(|name| name.evaluate(self.row).into_text());
+        let name = named.as_deref().map(str::as_bytes).or(self.row.record.key.as_deref()).unwrap_or_default();
+        // Routes store the id, so it must not depend on the release or the machine.
+        let mut hasher = twox_hash::XxHash64::with_seed(number as u64);
+        for part in [self.row.topic.as_bytes(), self.key.group.as_bytes(), name] {
+            hasher.write(&(part.len() as u32).to_le_bytes());
+            hasher.write(part);
+        }
+        Some((hasher.finish(), (self.time_ms, value)))
+    }
+
+    fn counters(&self) -> impl Iterator<Item = (CounterId, Point)> {
+        let columns = self.plan.aggregates.iter().enumerate();
+        columns.filter(|(_, column)| column.function == Function::Increase).filter_map(|column| self.counter(column))
+    }
 }
 
 fn bytes_of(key: &GroupKey, cells: &[Aggregate]) -> usize {
@@ -46,7 +85,7 @@ impl Groups {
     /// Returns the rows before the first record. As in SQL, a summary without windows and groups always has one.
     pub fn new(query: &Query) -> Self {
         let mut groups = Self::default();
-        if let Some(plan) = query.summary.as_ref().filter(|plan| plan.window.is_none() && plan.groups.is_empty()) {
+        if let Some(plan) = query.summary.as_ref().filter(|plan| plan.calendar.is_none() && plan.groups.is_empty()) {
             let key = GroupKey { start_ms: 0, group: "[]".into() };
             groups.rows.insert(key, vec![Aggregate::Empty; plan.aggregates.len()].into());
         }
@@ -60,39 +99,98 @@ impl Groups {
     }
 
     /// Adds a reading to its row.
-    pub fn add(&mut self, Reading { key, time_ms, row, plan }: Reading<'_, '_>) {
-        let cells = self.rows.entry(key).or_insert_with_key(|key| {
-            let cells = vec![Aggregate::Empty; plan.aggregates.len()];
-            self.bytes += bytes_of(key, &cells);
-            cells.into()
-        });
-        for (cell, (function, operand)) in cells.iter_mut().zip(&plan.aggregates) {
+    #[inline]
+    pub fn add(&mut self, reading: Reading<'_, '_>) {
+        let Reading { key, time_ms, row, plan } = &reading;
+        let Some(cells) = self.rows.get_mut(key) else { return self.add_row(reading) };
+        let mut operand = Operand::new(Value::Null);
+        for (cell, (number, column)) in cells.iter_mut().zip(plan.aggregates.iter().enumerate()) {
             self.bytes -= cell.bytes();
-            cell.add(*function, &operand.evaluate(row), row, time_ms);
+            if !column.repeats_operand {
+                operand = Operand::new(column.operand.evaluate(row));
+            }
+            if column.function == Function::Increase {
+                let points_max = if self.is_streaming { POINTS_OF_STREAM } else { POINTS_OF_RANGE };
+                if let Some((id, point)) = reading.counter((number, column))
+                    && cell.counters().is_some_and(|counters| !counters.add(id, point, points_max))
+                {
+                    row.remark(Remark::Estimated);
+                }
+            } else if !operand.value.is_null() {
+                cell.add(column, &mut operand, row, *time_ms);
+            }
             self.bytes += cell.bytes();
         }
     }
 
+    #[cold]
+    fn add_row(&mut self, reading: Reading<'_, '_>) {
+        let cells = vec![Aggregate::Empty; reading.plan.aggregates.len()];
+        self.bytes += bytes_of(&reading.key, &cells);
+        self.rows.insert(reading.key.clone(), cells.into());
+        self.add(reading);
+    }
+
     /// Discards the last row and returns its key, unless it is the only one.
     pub fn discard_last(&mut self) -> Option<GroupKey> {
-        let (key, cells) = (self.rows.len() > 1).then(|| self.rows.pop_last())??;
-        self.bytes -= bytes_of(&key, &cells);
+        let key = self.rows.keys().last().filter(|_| self.rows.keys().len() > 1)?.clone();
+        self.bytes -= bytes_of(&key, &self.rows.remove(&key)?);
         Some(key)
     }
 
     /// Finishes the first row. Its record has the start of the window, the group as its key, and the offset -1.
     pub fn take_first(&mut self, query: &Query) -> Option<Record> {
-        self.take(&self.rows.first_key_value()?.0.clone(), query)
+        self.take(&self.first_key()?.clone(), query)
+    }
+
+    /// Returns the key of the first row.
+    #[doc(hidden)]
+    pub fn first_key(&self) -> Option<&GroupKey> {
+        self.rows.keys().first()
+    }
+
+    /// Returns whether a counter in the rows has no reading before them. [`Self::add_earlier`] then takes those.
+    #[doc(hidden)]
+    pub fn seek_earlier(&mut self) -> bool {
+        self.last.seek(self.rows.iter().flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::counter_ids)))
+    }
+
+    /// Takes a reading from before the range, from which a counter's increase counts.
+    #[doc(hidden)]
+    pub fn add_earlier(&mut self, reading: &Reading<'_, '_>) {
+        for (id, point) in reading.counters() {
+            if self.last.is_sought(id) {
+                self.last.advance(id, point);
+            }
+        }
+    }
+
+    /// Takes a reading whose row is finished, so that later rows count from it.
+    pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>) {
+        reading.counters().for_each(|(id, point)| self.last.advance(id, point));
+    }
+
+    /// Limits the memory for the last readings of counters, and returns it.
+    #[doc(hidden)]
+    pub fn limit_counters(&mut self, bytes_max: usize) -> usize {
+        self.last.limit(bytes_max);
+        self.last.bytes()
+    }
+
+    /// Returns how often counters fell, and how often one had no earlier reading.
+    #[doc(hidden)]
+    pub fn resets_and_beginnings(&self) -> [u64; 2] {
+        [self.last.resets, self.last.beginnings]
     }
 
     /// Finishes the first row of a window.
     pub(super) fn take_from(&mut self, start_ms: i64, query: &Query) -> Option<Record> {
-        let (key, _) = self.rows.range(GroupKey { start_ms, group: "".into() }..).next()?;
+        let key = self.rows.keys().range(GroupKey { start_ms, group: "".into() }..).next()?;
         self.take(&Some(key).filter(|key| key.start_ms == start_ms)?.clone(), query)
     }
 
     pub(super) fn contains(&self, key: &GroupKey) -> bool {
-        self.rows.contains_key(key)
+        self.rows.keys().contains(key)
     }
 
     /// Counts the memory of rows that were read from storage.
@@ -113,7 +211,7 @@ impl Groups {
             [only] => Some(Value::from_json(only).into_text().into_owned().into()),
             _ => Some(key.group.to_string().into()),
         };
-        let timestamp_ms = plan.window.map_or(-1, |_| key.start_ms.max(0));
+        let timestamp_ms = plan.calendar.as_ref().map_or(-1, |_| key.start_ms.max(0));
         let record = Record { offset: -1, timestamp_ms, key: own_key, value: None, headers: vec![json_header()] };
         let mut row = Row::new("", 0, &record);
         row.results.push(Value::from_ms(key.start_ms).unwrap_or(Value::Null));
@@ -121,7 +219,9 @@ impl Groups {
             .extend(groups.iter().zip(&plan.groups).map(|(json, group)| typed(Value::from_json(json), group.result())));
         let aggregates = cells.iter().zip(&plan.aggregates);
         row.results
-            .extend(aggregates.map(|(cell, (function, operand))| typed(cell.result(*function), Some(operand.result))));
+            .extend(aggregates.map(|(cell, column)| {
+                typed(cell.result(column.function, &mut self.last), Some(column.operand.result))
+            }));
         let value = query.project(&row).map(Into::into);
         Some(Record { value, ..record })
     }

@@ -1,16 +1,25 @@
 //! Summaries: one row for each window of time and each group. `docs/internals/summaries.md` has the reasons.
 //!
-//! `plan` is what a query asks for, `groups` holds the unfinished rows, and `aggregate` is one cell of them. `windows`
-//! decides when a row is finished while records still arrive.
+//! `plan` is what a query asks for, `groups` holds the unfinished rows, and `aggregate` is one cell of them, for which
+//! `quantiles` and `counters` keep more than a number. `windows` decides when a row is finished while records still arrive.
+//! `outdated` lists the rows that late records have changed, and `marks` tells whether the source still has their records.
 
 mod aggregate;
+mod counters;
 mod groups;
+mod marks;
+mod outdated;
 mod plan;
+mod quantiles;
+mod rows;
+mod spans;
 #[cfg(test)]
 mod tests;
 mod windows;
 
 pub(crate) use aggregate::Function;
+pub use counters::note_of_resets;
 pub use groups::{GroupKey, Groups, Reading};
-pub(crate) use plan::Plan;
+pub use outdated::Outdated;
+pub(crate) use plan::{Column, Plan, Scratch};
 pub(crate) use windows::{Clocks, Stored, Windows};

@@ -1,27 +1,49 @@
 //! The window, the groups and the aggregates of a query.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
-use super::{Function, GroupKey, Reading, aggregate::stored};
+use compact_str::CompactString;
+
+use super::{Function, GroupKey, Reading, aggregate::store};
 use crate::{
     Clauses, QueryError, Row, Selected, Value,
     language::{Expression, Grouping, Names, Parser},
-    time,
+    time::{self, Calendar},
 };
 
-/// Windows count from Monday, 3 January 2000, so that weeks begin on Mondays.
-const ORIGIN_MS: i64 = 946_857_600_000;
-const SPAN_MAX: Duration = Duration::from_secs(366 * 86_400);
+const GRACE_MAX: Duration = Duration::from_secs(366 * 86_400);
 const GRACE_DEFAULT: Duration = Duration::from_secs(10);
+/// The years 0 to 9999, which RFC 3339 can write.
+const TIMES: Range<i64> = -62_167_219_200_000..253_402_300_800_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     /// `None` if all records share one window.
-    pub window: Option<Duration>,
+    pub calendar: Option<Calendar>,
     pub grace: Duration,
-    time: Option<Expression>,
+    /// Whether late records lead to new rows for their windows.
+    pub corrects: bool,
+    /// The time of the windows, if it is not the topic's.
+    pub time: Option<Expression>,
     pub(super) groups: Vec<Selected>,
-    pub(super) aggregates: Vec<(Function, Expression)>,
+    pub(super) aggregates: Vec<Column>,
+}
+
+/// One aggregate of a summary.
+#[derive(Debug, Clone)]
+pub(crate) struct Column {
+    pub function: Function,
+    pub operand: Expression,
+    /// Whether the aggregate before it has the same operand.
+    pub repeats_operand: bool,
+    /// What tells the counters of `INCREASE` apart, in place of the key.
+    pub counter: Option<Expression>,
+}
+
+/// What the next record of a sequence can use again.
+#[derive(Debug, Default)]
+pub(crate) struct Scratch {
+    window: Range<i64>,
 }
 
 impl Plan {
@@ -31,20 +53,27 @@ impl Plan {
         columns: &mut Option<Vec<Selected>>,
         names: &mut Names,
     ) -> Result<Option<Self>, QueryError> {
-        let span = |name| {
-            let Some(text) = clauses.get(name) else { return Ok(None) };
-            match time::span(text.trim()) {
-                Ok(span) if span.is_zero() || span > SPAN_MAX => {
-                    Err(clauses.mistake(name, "write a span from 1ms to 366d"))
-                }
-                span => span.map(Some).map_err(|cause| clauses.mistake(name, cause)),
-            }
+        let text = |name| clauses.get(name).map(str::trim);
+        let calendar = text("window").map(|text| Calendar::parse(text, names.zone.clone())).transpose();
+        let calendar = calendar.map_err(|cause| clauses.mistake("window", cause))?;
+        let grace = match text("grace").map_or(Ok(GRACE_DEFAULT), time::span) {
+            Ok(span) if span.is_zero() || span > GRACE_MAX => Err("write a span from 1ms to 366d".to_owned()),
+            span => span,
         };
-        let (window, grace, group_by) =
-            (span("window")?, span("grace")?.unwrap_or(GRACE_DEFAULT), clauses.get("group-by"));
-        if let Some(name) = ["time", "grace"].into_iter().find(|name| window.is_none() && clauses.get(name).is_some()) {
-            return Err(clauses.mistake(name, "this has an effect only together with a window"));
-        } else if window.is_none() && group_by.is_none() && !names.has_aggregate {
+        let grace = grace.map_err(|cause| clauses.mistake("grace", cause))?;
+        let corrects = match text("late").map(str::to_ascii_lowercase).as_deref() {
+            None | Some("skip") => false,
+            Some("correct") => true,
+            Some(_) => return Err(clauses.mistake("late", "write skip or correct")),
+        };
+        let group_by = clauses.get("group-by");
+        let own_time = clauses.get("time").filter(|_| !clauses.prefers_timestamp());
+        let of_windows = [("time", own_time), ("grace", text("grace")), ("late", text("late"))];
+        if let Some((name, _)) = of_windows.into_iter().find(|(_, text)| calendar.is_none() && text.is_some()) {
+            let advice =
+                if name == "time" { "; the topic setting tidemark.payload.time also serves ranges" } else { "" };
+            return Err(clauses.mistake(name, format!("this has an effect only together with a window{advice}")));
+        } else if calendar.is_none() && group_by.is_none() && !names.has_aggregate {
             return Ok(None);
         }
         let select = clauses.get("select").unwrap_or("COUNT(*) AS count");
@@ -58,27 +87,30 @@ impl Plan {
         if groups.iter().flat_map(|group| &group.expression).any(Expression::is_literal) {
             return Err(clauses.mistake("group-by", "a constant gives only one group; name a field, such as key"));
         }
-        let time = clauses.get("time").map(|text| Parser::time(text, names)).transpose()?;
+        let time = own_time.map(|text| Parser::time(text, names)).transpose()?;
         let mut grouping =
             Grouping { texts: [select, group_by.unwrap_or_default()], groups: &groups, aggregates: Vec::new() };
-        *columns = Some(grouping.columns(selected, window.is_some())?);
+        *columns = Some(grouping.columns(selected, calendar.is_some())?);
         let aggregates = grouping.aggregates;
-        Ok(Some(Self { window, grace, time, groups, aggregates }))
+        Ok(Some(Self { calendar, grace, corrects, time, groups, aggregates }))
     }
 
-    pub fn window_ms(&self) -> i64 {
-        self.window.map_or(0, |window| window.as_millis() as i64)
+    /// Whether a row depends on the windows before it.
+    pub fn has_counters(&self) -> bool {
+        self.aggregates.iter().any(|column| column.function == Function::Increase)
     }
 
     /// Finds the window and the group of a row. Returns `None` if it has no time, and needs one.
-    pub fn reading<'r, 'a>(&'a self, row: &'r Row<'a>) -> Option<Reading<'r, 'a>> {
-        let time = self.time.as_ref().map_or_else(|| row.timestamp(), |time| time.evaluate(row));
-        let time_ms = time.nanoseconds().map(|count| count.div_euclid(1_000_000) as i64);
-        let start_ms = match self.window {
-            Some(_) => time_ms.map(|ms| ms - (ms - ORIGIN_MS).rem_euclid(self.window_ms()))?,
-            None => 0,
-        };
-        let mut group = "[".to_owned();
+    #[inline]
+    pub fn reading<'r, 'a>(&'a self, row: &'r Row<'a>, scratch: &mut Scratch) -> Option<Reading<'r, 'a>> {
+        let time_ms =
+            self.time.as_ref().map_or_else(|| row.time_ms(), |time| time.time_ms(row)).filter(|ms| TIMES.contains(ms));
+        if let Some(calendar) = &self.calendar
+            && !scratch.window.contains(&time_ms?)
+        {
+            scratch.window = calendar.window_of(time_ms?)?;
+        }
+        let mut group = CompactString::const_new("[");
         for (index, column) in self.groups.iter().enumerate() {
             // 21 and 21.0 are the same group.
             let value = match column.evaluate(row) {
@@ -89,14 +121,15 @@ impl Plan {
                     .unwrap_or(number),
                 other => other,
             };
-            group.extend((index > 0).then_some(','));
-            group += stored(row, &value).as_deref().unwrap_or("null");
+            if index > 0 {
+                group.push(',');
+            }
+            if store(&mut group, row, &value).is_none() {
+                group.push_str("null");
+            }
         }
-        Some(Reading {
-            key: GroupKey { start_ms, group: (group + "]").into() },
-            time_ms: time_ms.unwrap_or(-1),
-            row,
-            plan: self,
-        })
+        group.push(']');
+        let key = GroupKey { start_ms: scratch.window.start, group };
+        Some(Reading { key, time_ms: time_ms.unwrap_or(-1), row, plan: self })
     }
 }

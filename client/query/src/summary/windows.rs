@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -12,8 +11,10 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::Record;
 use tokio::time::Instant;
 
-use super::{Groups, Reading};
-use crate::{Count, Query};
+use super::{Groups, Outdated, Reading, marks::Marks, spans::Spans};
+use crate::{Count, Query, time::Calendar};
+
+mod corrections;
 
 /// The memory of an open window besides its rows.
 const WINDOW_BYTES: usize = 160;
@@ -51,7 +52,7 @@ pub(crate) struct Stored {
     groups: Groups,
     open: BTreeMap<i64, Open>,
     /// The sorted times of the closed windows.
-    closed: Vec<Range<i64>>,
+    closed: Spans,
     /// The starts of the first and the last window that closed early to make room.
     closed_early: Option<(i64, i64)>,
     /// The newest timestamp of any record, whether it matched or not.
@@ -60,14 +61,24 @@ pub(crate) struct Stored {
     reached: BTreeMap<i32, i64>,
     pub late: Count,
     pub without_room: Count,
+    #[serde(default, skip_serializing_if = "Outdated::is_empty")]
+    outdated: Outdated,
+    #[serde(default, skip_serializing_if = "Marks::is_empty")]
+    marks: Marks,
 }
 
 #[derive(Debug)]
 pub(crate) struct Windows {
     query: Arc<Query>,
-    length_ms: i64,
+    calendar: Calendar,
     grace: Duration,
+    pub corrects: bool,
+    has_counters: bool,
+    /// When the first and the last of the outdated rows were noted.
+    outdated_between: Option<(Instant, Instant)>,
     bytes_max: usize,
+    /// The memory for the last readings of counters.
+    counters_bytes: usize,
     pub stored: Stored,
     /// When a record last arrived for an open window after its grace period.
     backlog_seen: Instant,
@@ -80,14 +91,18 @@ pub(crate) struct Windows {
 impl Windows {
     /// Returns `None` if the query has no window.
     pub fn new(query: Arc<Query>, mut stored: Stored, bytes_max: usize) -> Option<Self> {
-        let plan = query.summary.as_ref().filter(|plan| plan.window.is_some())?;
-        let (length_ms, grace) = (plan.window_ms(), plan.grace);
+        let plan = query.summary.as_ref()?;
         stored.groups.measure();
+        stored.groups.is_streaming = true;
         Some(Self {
+            calendar: plan.calendar.clone()?,
+            grace: plan.grace,
+            corrects: plan.corrects,
+            has_counters: plan.has_counters(),
+            outdated_between: (!stored.outdated.is_empty()).then(|| (Instant::now(), Instant::now())),
             query,
-            length_ms,
-            grace,
             bytes_max,
+            counters_bytes: stored.groups.limit_counters(bytes_max / 4),
             stored,
             backlog_seen: Instant::now(),
             awaits_mirror: false,
@@ -102,10 +117,16 @@ impl Windows {
             let reached = self.stored.reached.entry(row.partition).or_insert(time_ms);
             *reached = time_ms.max(*reached);
         }
-        if !self.stored.open.contains_key(&start) && self.stored.closed.iter().any(|range| range.contains(&start)) {
+        if self.corrects && !self.is_future(start, now) {
+            self.stored.marks.add(place, time_ms);
+        }
+        let has_room = self.is_closed(start) || self.make_room(&reading, now);
+        if self.is_closed(start) && self.may_correct(start) {
+            return self.add_late(&reading, now);
+        } else if self.is_closed(start) {
             let was_early = self.stored.closed_early.is_some_and(|(first, last)| (first..=last).contains(&start));
             return if was_early { &mut self.stored.without_room } else { &mut self.stored.late }.add(place, "");
-        } else if !self.make_room(&reading, now) {
+        } else if !has_room {
             return self.stored.without_room.add(place, "");
         }
         let (is_backlog, touched) = (start <= self.last_ended(now), now.instant);
@@ -118,6 +139,16 @@ impl Windows {
         self.stored.groups.add(reading);
     }
 
+    /// A counter's increase is counted once, so no window can open before one that has closed.
+    fn is_closed(&self, start: i64) -> bool {
+        let is_passed = || self.has_counters && start < self.closed_end();
+        !self.stored.open.contains_key(&start) && (self.stored.closed.contains(start) || is_passed())
+    }
+
+    fn closed_end(&self) -> i64 {
+        self.stored.closed.0.last().map_or(i64::MIN, |last| last.end)
+    }
+
     /// Returns the windows that may close once all records have been added that existed at this moment.
     pub fn due(&self, now: Clocks) -> impl Iterator<Item = i64> {
         let slowest = self.stored.reached.values().copied().min().unwrap_or(i64::MIN);
@@ -125,7 +156,7 @@ impl Windows {
         let (patience, span) = (self.grace * PATIENCE, |ms: i64| Duration::from_millis(ms.unsigned_abs()));
         let is_backlog_arriving = now.instant < self.backlog_seen + self.grace * BACKLOG_PAUSE;
         let is_due = move |(start, open): &(&i64, &Open)| {
-            let end = start.saturating_add(self.length_ms);
+            let end = self.calendar.end_of(**start);
             let wait = match () {
                 () if slowest >= end => Duration::ZERO,
                 () if open.is_backlog && is_backlog_arriving => patience,
@@ -133,16 +164,18 @@ impl Windows {
                 () => span(end.saturating_sub(open.newest_ms)).min(patience),
             };
             // A sender that repeats one old time must not keep its window open.
-            let is_overdue = fastest >= end && now.instant >= open.opened + span(self.length_ms) + 2 * patience;
+            let is_overdue =
+                fastest >= end && now.instant >= open.opened + span(self.calendar.length_ms()) + 2 * patience;
             is_overdue || now.instant >= open.touched + wait + self.grace
         };
-        self.stored.open.range(..=self.last_ended(now)).filter(is_due).map(|(start, _)| *start)
+        let ended = self.stored.open.range(..=self.last_ended(now));
+        ended.take_while(move |window| !self.has_counters || is_due(window)).filter(is_due).map(|(start, _)| *start)
     }
 
     /// A copy is also silent while its link is down, so its windows stay open until a later record has arrived.
     pub fn await_mirror(&mut self, now: Clocks) {
         let (first, last) =
-            (self.stored.source_ms.max(now.wall_ms - OUTAGE_MS_MAX) - self.length_ms + 1, self.last_ended(now));
+            (self.calendar.start_of(self.stored.source_ms.max(now.wall_ms - OUTAGE_MS_MAX)), self.last_ended(now));
         self.awaits_mirror = false;
         for (_, open) in self.stored.open.range_mut(first..).take_while(|(start, _)| **start <= last) {
             (open.opened, open.touched, open.is_backlog, self.awaits_mirror) = (now.instant, now.instant, true, true);
@@ -160,20 +193,22 @@ impl Windows {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.stored.open.is_empty()
+        self.stored.open.is_empty() && self.stored.outdated.is_empty()
     }
 
     pub fn notes(&self, now: Clocks) -> impl Iterator<Item = String> {
         let last = self.stored.open.last_key_value().filter(|(start, _)| self.is_future(**start, now));
         let limit = self.bytes_max >> 20;
         [
-            self.stored
-                .late
-                .note("came too late for a window that had closed; a longer grace period waits for such records"),
+            self.stored.late.note(match self.corrects {
+                true => "came too late for a window of which the source no longer has all records",
+                false => "came too late for a window that had closed; `--late correct` writes new rows for such records",
+            }),
             self.stored.without_room.note(&format!(
                 "found no room in the {limit} MiB for open windows; use fewer groups or longer windows, and `tidemark export` for old \
                  records that are not in the order of their times"
             )),
+            Some(self.stored.groups.resets_and_beginnings()[0]).filter(|count| *count > 0).map(crate::summary::note_of_resets),
 self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to a day for a later record".to_owned()),
             last.map(|(start, _)| {
                 format!(
@@ -188,7 +223,7 @@ self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to
 
     /// Returns the latest start of a window whose grace period is over.
     fn last_ended(&self, now: Clocks) -> i64 {
-        now.wall_ms - self.length_ms - self.grace.as_millis() as i64
+        self.calendar.start_of(now.wall_ms - self.grace.as_millis() as i64) - 1
     }
 
     fn is_future(&self, start: i64, now: Clocks) -> bool {
@@ -196,7 +231,7 @@ self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to
     }
 
     fn bytes(&self) -> usize {
-        self.stored.groups.bytes() + self.stored.open.len() * WINDOW_BYTES
+        self.stored.groups.bytes() + self.counters_bytes + self.stored.open.len() * WINDOW_BYTES
     }
 
     /// Closes the oldest windows early if the memory is full. Returns whether the reading may be added.
@@ -211,8 +246,15 @@ self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to
             () => for_new_rows,
         };
         while self.bytes() >= limit {
-            let mut ended = self.stored.open.range(..=now.wall_ms - self.length_ms).map(|(start, _)| *start);
-            let Some(oldest) = ended.find(|start| *start != own) else { return false };
+            let mut ended = self.stored.open.range(..self.calendar.start_of(now.wall_ms)).map(|(start, _)| *start);
+            let oldest = ended.find(|start| *start != own || self.has_counters);
+            if self.corrects && self.postpone(oldest.unwrap_or(own), now) {
+                if self.is_closed(own) {
+                    return false;
+                }
+                continue;
+            }
+            let Some(oldest) = oldest.filter(|oldest| *oldest < own || !self.has_counters) else { return false };
             self.close(oldest);
             let (first, last) = self.stored.closed_early.unwrap_or((oldest, oldest));
             self.stored.closed_early = Some((first.min(oldest), last.max(oldest)));
@@ -224,12 +266,7 @@ self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to
         let Stored { groups, open, closed, .. } = &mut self.stored;
         open.remove(&start);
         self.finished.extend(std::iter::from_fn(|| groups.take_from(start, &self.query)));
-        closed.insert(closed.partition_point(|range| range.start < start), start..start.saturating_add(self.length_ms));
-        while let Some((gap, at)) = closed.windows(2).zip(0..).map(|(pair, at)| (pair[1].start - pair[0].end, at)).min()
-            && (gap <= 0 || closed.len() > CLOSED_RANGES_MAX)
-        {
-            let next = closed.remove(at + 1);
-            closed[at].end = closed[at].end.max(next.end);
-        }
+        closed.add(start..self.calendar.end_of(start), CLOSED_RANGES_MAX);
+        self.counters_bytes = groups.limit_counters(self.bytes_max / 4);
     }
 }

@@ -2,13 +2,17 @@
 //!
 //! Commands, queries, HTTP parameters and CSV all read dates with [`Written`] and numbers with [`Unit`].
 
+mod calendar;
 mod moment;
 mod unit;
 mod written;
 
+pub(crate) use calendar::Calendar;
 pub(crate) use moment::exact_date;
-#[doc(hidden)]
-pub use moment::format_span;
 pub use moment::{Moment, date, format, of_record, of_search, span, write};
+#[doc(hidden)]
+pub use moment::{format_span, write_local};
 pub use unit::Unit;
+#[doc(hidden)]
+pub use written::zone;
 pub use written::{Written, offset};

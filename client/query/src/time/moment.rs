@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use jiff::{Timestamp, fmt::temporal::DateTimePrinter};
+use jiff::{Timestamp, fmt::temporal::DateTimePrinter, tz::TimeZone};
 use tidemark_client::timestamp;
 
 use super::{Unit, Written};
+use crate::value::fraction_digits;
 
 /// An absolute or relative point in time, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,12 +66,13 @@ fn counted(text: &str, guesses_unit: bool) -> Option<i64> {
 
 /// Parses a date with an optional time and offset, such as `2026-11-23T10:00:00Z`. The default zone is UTC.
 pub fn date(text: &str) -> Result<i64, String> {
-    exact_date(text).map(|count| count.div_euclid(1_000_000) as i64)
+    exact_date(text, None).map(|count| count.div_euclid(1_000_000) as i64)
 }
 
-/// Like [`date`], in nanoseconds.
-pub(crate) fn exact_date(text: &str) -> Result<i128, String> {
-    Written::parse(text).map(Written::nanoseconds).ok_or_else(|| {
+/// Like [`date`], in nanoseconds and with another default zone.
+pub(crate) fn exact_date(text: &str, zone: Option<&TimeZone>) -> Result<i128, String> {
+    let placed = |time: Written| zone.map_or(time, |zone| time.in_zone(zone, i64::MIN));
+    Written::parse(text).map(placed).map(Written::nanoseconds).ok_or_else(|| {
         format!("`{text:.60}` is not a time: write 2026-11-23T10:00:00Z, 2026-11-23 or milliseconds since 1970")
     })
 }
@@ -119,6 +121,18 @@ pub fn format(timestamp_ms: i64) -> String {
 pub fn write(out: &mut Vec<u8>, timestamp: Timestamp, digits: u8) {
     // Writing to a `Vec` cannot fail.
     let _ = DateTimePrinter::new().precision(Some(digits)).print_timestamp(&timestamp, out);
+}
+
+/// Like [`write`], with the offset that a zone has at that time.
+#[doc(hidden)]
+pub fn write_local(out: &mut Vec<u8>, timestamp: Timestamp, zone: &TimeZone) {
+    let printer = DateTimePrinter::new().precision(Some(fraction_digits(timestamp.subsec_nanosecond().into())));
+    // RFC 3339 has no seconds in an offset, as zones had before 1972.
+    let offset = Some(zone.to_offset(timestamp)).filter(|offset| offset.seconds() % 60 == 0);
+    let _ = match offset {
+        Some(offset) => printer.print_timestamp_with_offset(&timestamp, offset, out),
+        None => printer.print_timestamp(&timestamp, out),
+    };
 }
 
 /// Writes milliseconds as the options take them, such as `1h30m`.

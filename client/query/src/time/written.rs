@@ -3,7 +3,7 @@
 use jiff::{
     civil,
     fmt::{strtime, temporal::Pieces},
-    tz::Offset,
+    tz::{AmbiguousOffset, Offset, TimeZone},
 };
 
 /// The spellings besides ISO 8601 that leave no doubt about the order of day and month.
@@ -63,6 +63,25 @@ impl Written {
     pub fn nanoseconds(self) -> i128 {
         self.local.duration_since(Self::EPOCH).as_nanos()
             - i128::from(self.offset.map_or(0, Offset::seconds)) * 1_000_000_000
+    }
+
+    /// Like [`Self::nanoseconds`], rounded down to milliseconds.
+    pub(crate) fn milliseconds(self) -> i64 {
+        let whole = self.local.date().to_datetime(civil::Time::MIN).duration_since(Self::EPOCH).as_secs();
+        let of_day = self.local.time().duration_since(civil::Time::MIN).as_millis() as i64;
+        (whole - i64::from(self.offset.map_or(0, Offset::seconds))) * 1000 + of_day
+    }
+
+    /// Gives a time without an offset that of a zone. Of the two in the hour when the clocks go back, it takes the one
+    /// that is nearer to `near_ms`.
+    pub(crate) fn in_zone(self, zone: &TimeZone, near_ms: i64) -> Self {
+        let with = |offset| Self { offset: self.offset.or(Some(offset)), ..self };
+        match zone.to_ambiguous_timestamp(self.local).offset() {
+            AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Gap { before: offset, .. } => with(offset),
+            AmbiguousOffset::Fold { before, after } => {
+                std::cmp::min_by_key(with(before), with(after), |time| time.milliseconds().abs_diff(near_ms))
+            }
+        }
     }
 
     const EPOCH: civil::DateTime = civil::date(1970, 1, 1).at(0, 0, 0, 0);
@@ -136,4 +155,10 @@ pub fn offset(text: &str) -> Option<Offset> {
         return None;
     };
     Offset::from_seconds((hours * 60 + minutes) * if signed.starts_with('-') { -60 } else { 60 }).ok()
+}
+
+/// Reads the name of a zone, such as `Europe/Berlin`, or a fixed offset.
+#[doc(hidden)]
+pub fn zone(text: &str) -> Option<TimeZone> {
+    offset(text).map(Offset::to_time_zone).or_else(|| TimeZone::get(text).ok())
 }

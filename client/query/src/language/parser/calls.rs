@@ -1,7 +1,7 @@
 //! Parses the calls of functions, and `CASE`.
 
 use super::{Field, Operator, Parsed, Parser, Type, Value, mistake};
-use crate::summary::Function;
+use crate::{summary::Function, time};
 
 const TYPES: [(&[&str], Type); 5] = [
     (&["BIGINT", "INTEGER", "INT"], Type::Integer),
@@ -10,8 +10,8 @@ const TYPES: [(&[&str], Type); 5] = [
     (&["BOOLEAN", "BOOL"], Type::Boolean),
     (&["TIMESTAMP"], Type::Time),
 ];
-const FUNCTIONS: &str = "the functions are CAST, COALESCE, LOWER, UPPER, PLAIN, ABS, FLOOR, ROUND, TO_TIMESTAMP and UNNEST, and \
-                         in summaries COUNT, SUM, MIN, MAX, AVG, FIRST and LAST";
+const FUNCTIONS: &str = "the functions are CAST, COALESCE, LOWER, UPPER, PLAIN, ABS, FLOOR, ROUND, TO_TIMESTAMP, MQTT_LEVEL, \
+                         METRIC and UNNEST, and in summaries COUNT, SUM, MIN, MAX, AVG, FIRST, LAST, INCREASE, MEDIAN and PERCENTILE";
 
 impl Parser<'_> {
     pub(super) fn call(&mut self, name: &str) -> Parsed {
@@ -20,6 +20,9 @@ impl Parser<'_> {
         let (operator, count_max) = match name.to_ascii_uppercase().as_str() {
             "CAST" => return self.cast(at.start),
             "UNNEST" => return self.unnest(at.start),
+            "METRIC" => return self.metric(at.start),
+            "MQTT_LEVEL" => return self.mqtt_level(at.start),
+            "TO_TIMESTAMP" => return self.timestamp(at.start),
             "COALESCE" => (Operator::Coalesce, usize::MAX),
             "PLAIN" => (Operator::Plain, 1),
             "LOWER" => (Operator::Lower, 1),
@@ -27,10 +30,9 @@ impl Parser<'_> {
             "ABS" => (Operator::Abs, 1),
             "FLOOR" => (Operator::Floor, 1),
             "ROUND" => (Operator::Round, 2),
-            "TO_TIMESTAMP" => (Operator::ToTimestamp, 2),
             other => {
                 return match Function::named(other) {
-                    Some(function) if self.allows_aggregate => self.aggregate(at.start, function),
+                    Some(function) if self.allows_aggregate => self.aggregate(at.start, other, function),
                     Some(_) => mistake(&at, format!("{other} belongs in select, and not within another such function")),
                     None => mistake(&at, FUNCTIONS),
                 };
@@ -74,7 +76,7 @@ impl Parser<'_> {
         self.build(start, Operator::Cast(to), vec![operand])
     }
 
-    fn aggregate(&mut self, start: usize, function: Function) -> Parsed {
+    fn aggregate(&mut self, start: usize, name: &str, mut function: Function) -> Parsed {
         self.require("(")?;
         if self.is_next("DISTINCT") {
             return self.expected("the language has no DISTINCT; group by the value instead");
@@ -84,9 +86,56 @@ impl Parser<'_> {
             true => self.build(start, Operator::Literal(Value::Integer(1)), Vec::new())?,
             false => self.or()?,
         };
+        let mut operands = vec![operand];
+        if name == "PERCENTILE" {
+            function = Function::Quantile(self.percent()? / 100.0);
+        } else if function == Function::Increase && self.take(",") {
+            operands.push(self.or()?);
+        }
         (self.allows_aggregate, self.names.has_aggregate) = (true, true);
         self.require(")")?;
-        self.build(start, Operator::Aggregate(function), vec![operand])
+        self.build(start, Operator::Aggregate(function), operands)
+    }
+
+    /// A number between 0 and 1 was almost certainly meant as a share, as other programs take it.
+    fn percent(&mut self) -> Parsed<f64> {
+        const NEEDED: &str = "the percent is 0, or a number from 1 to 100, as in PERCENTILE(value.t, 95)";
+        let percent = if self.take(",") { self.or()? } else { return self.expected(NEEDED) };
+        let number = if let Operator::Literal(value) = &percent.operator { value.double() } else { None };
+        number
+            .filter(|number| *number == 0.0 || (1.0..=100.0).contains(number))
+            .map_or_else(|| mistake(&percent.at, NEEDED), Ok)
+    }
+
+    fn metric(&mut self, start: usize) -> Parsed {
+        self.require("(")?;
+        let name = self.quoted()?;
+        self.require(")")?;
+        let number = self.path_number(start);
+        self.build(start, Operator::Metric(name, number), Vec::new())
+    }
+
+    fn mqtt_level(&mut self, start: usize) -> Parsed {
+        match &self.list()?[..] {
+            [only] if let Operator::Literal(Value::Integer(number @ (..=-1 | 1..))) = only.operator => {
+                self.build(start, Operator::MqttLevel(number), Vec::new())
+            }
+            _ => mistake(&self.since(start), "the first level is MQTT_LEVEL(1), and the last is MQTT_LEVEL(-1)"),
+        }
+    }
+
+    /// A unit or a format may follow the value, and then a zone.
+    fn timestamp(&mut self, start: usize) -> Parsed {
+        let mut operands = self.list()?;
+        let zone = match &operands[1..] {
+            [.., last] if let Operator::Literal(Value::Text(name)) = &last.operator => time::zone(name),
+            _ => None,
+        };
+        operands.truncate(operands.len() - usize::from(zone.is_some()));
+        match operands.get(2) {
+            Some(surplus) => mistake(&surplus.at, "only a zone, such as 'Europe/Berlin', can follow the format"),
+            None => self.build(start, zone.map_or(Operator::ToTimestamp, Operator::ToLocalTimestamp), operands),
+        }
     }
 
     fn unnest(&mut self, start: usize) -> Parsed {

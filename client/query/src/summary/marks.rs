@@ -1,0 +1,103 @@
+//! Remembers which times the records below some offsets had. Once retention has passed such an offset, a row for those times
+//! could only be computed from a part of its records.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The most marks of a partition. They lie closer together among the newer records.
+const MARKS_MAX: usize = 16;
+const DISTANCE_MIN_MS: i64 = 1000;
+
+/// The marks of each topic and partition. Routes store this, so its names must stay.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Marks {
+    topics: BTreeMap<String, BTreeMap<i32, Partition>>,
+    /// The latest time of any record that is known to be deleted.
+    pub deleted_ms: Option<i64>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Partition {
+    first_offset: i64,
+    /// An offset, and the latest time of the records below it.
+    marks: Vec<(i64, i64)>,
+    latest_ms: i64,
+}
+
+impl Marks {
+    pub fn is_empty(&self) -> bool {
+        self.topics.is_empty() && self.deleted_ms.is_none()
+    }
+
+    pub fn add(&mut self, (topic, partition, offset): (&str, i32, i64), time_ms: i64) {
+        let Some(own) = self.topics.get_mut(topic).and_then(|all| all.get_mut(&partition)) else {
+            let first = Partition { first_offset: offset, marks: Vec::new(), latest_ms: time_ms };
+            self.topics.entry(topic.to_owned()).or_default().insert(partition, first);
+            return;
+        };
+        if time_ms > own.latest_ms
+            && own.marks.last().is_none_or(|(_, ms)| own.latest_ms.saturating_sub(*ms) >= DISTANCE_MIN_MS)
+        {
+            own.marks.push((offset, own.latest_ms));
+            own.thin();
+        }
+        own.latest_ms = own.latest_ms.max(time_ms);
+    }
+
+    /// Returns each partition that has had a record, with the offset of the first.
+    pub fn partitions(&self) -> impl Iterator<Item = (&str, i32, i64)> {
+        let of_topic = self.topics.iter();
+        of_topic
+            .flat_map(|(topic, all)| all.iter().map(move |(partition, own)| (&**topic, *partition, own.first_offset)))
+    }
+
+    /// Notes that a partition has no records below an offset any more.
+    pub fn note_start(&mut self, (topic, partition, start): (&str, i32, i64)) {
+        let own = self.topics.get_mut(topic).and_then(|all| all.get_mut(&partition));
+        if let Some(own) = own.filter(|own| own.first_offset < start) {
+            own.marks.retain(|(offset, _)| *offset >= start);
+            own.first_offset = start;
+            self.deleted_ms = self.deleted_ms.max(Some(own.marks.first().map_or(own.latest_ms, |(_, ms)| *ms)));
+        }
+    }
+
+    /// Notes that the topics for which `is_gone` holds have lost all their records.
+    pub fn forget(&mut self, is_gone: impl Fn(&str) -> bool) {
+        let gone = self.topics.extract_if(.., |topic, _| is_gone(topic));
+        self.deleted_ms =
+            self.deleted_ms.max(gone.flat_map(|(_, all)| all.into_values()).map(|own| own.latest_ms).max());
+    }
+}
+
+impl Partition {
+    /// Drops the mark whose neighbours are nearest for their age.
+    fn thin(&mut self) {
+        let cost = |[(_, before), _, (_, after)]: &[(i64, i64); 3]| {
+            (*after as f64 - *before as f64) / (self.latest_ms as f64 - *after as f64 + DISTANCE_MIN_MS as f64)
+        };
+        if self.marks.len() > MARKS_MAX
+            && let Some((_, place)) =
+                self.marks.array_windows().map(cost).zip(1..).min_by(|one, other| one.0.total_cmp(&other.0))
+        {
+            self.marks.remove(place);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bound_is_never_too_early_and_leaves_a_good_part_of_the_rest() {
+        const COUNT: i64 = 200_000;
+        for start in [1, 1000, COUNT / 2, COUNT - 10_000, COUNT - 100] {
+            let mut marks = Marks::default();
+            (0..COUNT).for_each(|offset| marks.add(("t", 0, offset), offset * 10_000));
+            marks.note_start(("t", 0, start));
+            let bound = marks.deleted_ms.unwrap() / 10_000;
+            assert!((start - 1..COUNT - (COUNT - start) / 5).contains(&bound), "{start}: {bound}");
+        }
+    }
+}
