@@ -54,6 +54,7 @@ pub(crate) enum Source {
     Partition,
     Offset,
     Timestamp,
+    Time,
     Key,
     Selected(usize),
     Field(usize),
@@ -87,18 +88,20 @@ pub(crate) struct Cells<'a> {
     pub values: Vec<Value<'a>>,
     /// The first field or column that does not fit.
     pub misfit: Option<String>,
-}
-
-/// Whether a table has the fields of the values as its columns.
-pub(crate) fn has_fields(query: &Query) -> bool {
-    query.columns().is_none_or(|columns| columns.iter().any(|column| column.result().is_none()))
+    /// Whether a further column would take one of these.
+    pub has_new_field: bool,
+    has_unquoted: bool,
 }
 
 impl Columns {
     pub fn new(query: Arc<Query>, shape: &Shape, keeps_digits: bool) -> Self {
         let (mut list, mut fields, selected) = (Vec::new(), Tree::default(), query.columns().unwrap_or_default());
         // The names that the user has chosen, those that the shape has fixed, and `_raw` are taken first.
-        let fixed = selected.iter().map(|column| &column.name).chain(shape.further.iter().map(|further| &further.name));
+        let fixed = selected
+            .iter()
+            .map(|column| &column.name)
+            .chain(shape.further.iter().map(|further| &further.name))
+            .chain(&shape.time);
         let (mut names, mut untyped) = (Names(fixed.map(|name| name.to_lowercase()).collect()), Vec::new());
         let named = |name: &str, kind, source| Column { name: name.to_owned(), kind, source, further: Vec::new() };
         let mut column = |name: &str, kind, source| named(&names.add(name), kind, source);
@@ -116,8 +119,9 @@ impl Columns {
                 column("_partition", Kind::Integer, Source::Partition),
                 column("_offset", Kind::Integer, Source::Offset),
                 column("_timestamp", Kind::Millis, Source::Timestamp),
-                column("_key", Kind::Text, Source::Key),
             ]);
+            list.extend(shape.time.iter().map(|name| named(name, Kind::Millis, Source::Time)));
+            list.push(column("_key", Kind::Text, Source::Key));
             for (index, (path, kind)) in shape.fields.iter().enumerate() {
                 fields.at(path).number = Some(list.len());
                 list.push(column(&name_of(path), *kind, Source::Field(index)));
@@ -135,16 +139,24 @@ impl Columns {
             list.push(named(&further.name, further.kind, Source::Further));
         }
         list.push(raw);
-        Self { list, names, untyped, fields: has_fields(&query).then_some(fields), query, keeps_digits }
+        Self { list, names, untyped, fields: query.has_all_fields().then_some(fields), query, keeps_digits }
     }
 
     pub fn cells<'a>(&'a self, row: &Row<'a>) -> Cells<'a> {
-        let mut cells = Cells { values: vec![Value::Null; self.list.len()], misfit: None };
+        let mut cells = Cells {
+            values: vec![Value::Null; self.list.len()],
+            misfit: None,
+            has_new_field: false,
+            has_unquoted: false,
+        };
+        // Once all members are known, no column searches the value again.
+        let members = self.fields.as_ref().and_then(|_| row.members());
         let readable = |bytes: Option<&'a [u8]>| bytes.map_or(Value::Null, |bytes| Value::Text(json::readable(bytes)));
         let (mut bytes_left, mut needs_whole_record) = (Query::columns_bytes_max(row), false);
         for selected in self.untyped.iter().map(|index| &self.query.columns().unwrap_or_default()[*index]) {
             if (selected.evaluate(row) != Value::Null) | row.take_unreadable() {
                 needs_whole_record |= selected.uses_key_or_headers();
+                cells.has_new_field = true;
                 cells.refuse(&selected.name);
             }
         }
@@ -154,6 +166,7 @@ impl Columns {
                 Source::Partition => Value::Integer(row.partition.into()),
                 Source::Offset => Value::Integer(row.record.offset),
                 Source::Timestamp => row.timestamp(),
+                Source::Time => row.time(),
                 Source::Key => readable(row.record.key.as_deref()),
                 Source::Field(_) | Source::Further | Source::Raw => continue,
                 Source::Selected(index) => {
@@ -169,10 +182,19 @@ impl Columns {
                 }
             };
         }
-        match (&self.fields, self.fields.as_ref().and_then(|_| row.members())) {
+        match (&self.fields, members) {
             (Some(tree), Some(members)) => self.fill(&mut cells, tree, members),
-            (Some(tree), None) => self.set(&mut cells, Some(tree), "_value", row.value()),
+            (Some(tree), None) => {
+                self.set(&mut cells, Some(tree), "_value", row.value());
+                cells.has_new_field = false;
+                if row.has_broken_json() {
+                    cells.refuse("_value");
+                }
+            }
             (None, _) => {}
+        }
+        if cells.has_unquoted {
+            row.note_unquoted();
         }
         if let (Some(raw), Some(_)) = (cells.values.last_mut(), &cells.misfit) {
             *raw = if needs_whole_record {
@@ -187,10 +209,19 @@ impl Columns {
     /// Returns the cell for a column, and sets those of its further columns.
     fn fit<'a>(&self, cells: &mut Cells<'a>, number: usize, value: Value<'a>) -> Option<Value<'a>> {
         for further in &self.list[number].further {
-            cells.values[*further] =
-                self.list[*further].kind.fit(value.clone(), self.keeps_digits).unwrap_or(Value::Null);
+            let kind = self.list[*further].kind;
+            let cell = kind.fit(value.clone(), self.keeps_digits).or_else(|| kind.fit_unquoted(&value));
+            cells.values[*further] = cell.unwrap_or(Value::Null);
         }
-        self.list[number].kind.fit(value, self.keeps_digits)
+        let Column { kind, further, .. } = &self.list[number];
+        let has_count =
+            || further.iter().any(|own| self.list[*own].kind == Kind::Count && cells.values[*own] != Value::Null);
+        if let Some(unit) = kind.time_unit().filter(|_| has_count()) {
+            return Value::from_nanoseconds(value.nanoseconds()?.div_euclid(unit) * unit);
+        }
+        let unquoted = kind.fit_unquoted(&value);
+        cells.has_unquoted |= unquoted.is_some();
+        unquoted.or_else(|| kind.fit(value, self.keeps_digits))
     }
 
     fn fill<'a>(&self, cells: &mut Cells<'a>, tree: &Tree, members: &[json::Member<'a>]) {
@@ -218,6 +249,7 @@ impl Columns {
             return;
         }
         let column = tree.and_then(|tree| tree.number);
+        cells.has_new_field |= column.is_none();
         match column.and_then(|number| Some((number, self.fit(cells, number, value)?))) {
             Some((number, cell)) => cells.values[number] = cell,
             None => drop(cells.refuse(column.map_or(name, |number| &self.list[number].name))),

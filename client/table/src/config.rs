@@ -3,7 +3,9 @@
 use std::{str::FromStr, sync::Arc};
 
 use tidemark_client::{Client, wire::wanted_keys::WantedKeys};
-use tidemark_query::{Decoder, Query, SchemaSource};
+use tidemark_query::{Decoder, Query, RecordFilter, SchemaSource};
+
+const USUAL_SAMPLE: u64 = 1000;
 
 /// The format of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -57,6 +59,9 @@ pub struct ExportConfig {
     pub bytes_max: u64,
     /// The memory for the rows of a summary. One that needs more takes several passes. Default 16 MiB.
     pub summary_bytes_max: usize,
+    /// Like `allows_missed`, but an incremental export still waits for schemas.
+    #[doc(hidden)]
+    pub passes_missed: bool,
 }
 
 impl Default for ExportConfig {
@@ -66,13 +71,14 @@ impl Default for ExportConfig {
             schemas: None,
             format: Format::default(),
             latest_keys_max: None,
-            sample: 1000,
+            sample: USUAL_SAMPLE,
             is_strict: false,
             allows_missed: false,
             has_exact_text: false,
             is_incremental: false,
             bytes_max: u64::MAX,
             summary_bytes_max: 16 << 20,
+            passes_missed: false,
         }
     }
 }
@@ -89,6 +95,10 @@ impl ExportConfig {
         if self.query.clauses().get("grace").is_some() {
             Some(
                 "a grace period is only for routes and for `consume --follow`; the summary of a range has its late records too",
+            )
+        } else if self.query.clauses().get("late").is_some() {
+            Some(
+                "`late` is only for routes and for `consume --follow`; the summary of a range has its late records anyway",
             )
         } else if self.query.is_summary() && self.latest_keys_max.is_some() {
             Some("a summary cannot be limited to latest values; group by key and use LAST")
@@ -107,6 +117,20 @@ impl ExportConfig {
     pub(crate) fn decoder(&self, client: &Client) -> Option<Decoder> {
         let decoder = Decoder::for_query(&self.query, client, self.schemas.clone())?;
         Some(if self.is_incremental { decoder.following() } else { decoder })
+    }
+
+    pub(crate) fn filter(&self, client: &Client) -> RecordFilter {
+        RecordFilter::new(self.query.clone(), self.decoder(client))
+    }
+
+    pub(crate) fn goes_past_missed(&self) -> bool {
+        self.allows_missed || self.passes_missed
+    }
+
+    /// Whether the user wants a sample that takes a pass of its own.
+    #[doc(hidden)]
+    pub fn has_large_sample(&self) -> bool {
+        self.sample > USUAL_SAMPLE
     }
 
     pub(crate) fn wanted_keys(&self) -> Option<Arc<WantedKeys>> {

@@ -1,48 +1,38 @@
 //! Turns a range into the bytes of a table, piece by piece and in bounded memory.
 
+use std::collections::VecDeque;
+
 use futures_util::future::BoxFuture;
 use serde_json::{Map, Value};
-use tidemark_client::{Client, Cursor, Record};
-use tidemark_query::{Decoder, RecordFilter, Row};
+use tidemark_client::{Client, Cursor};
+use tidemark_query::Decoder;
 
 use crate::{
-    ExportConfig, ExportError, Format, OlderRecords, Report, Shape, Summaries, SummaryStep, TableRange,
-    columns::Columns,
-    parquet::ParquetWriter,
-    scan::{Found, Scan},
-    text,
+    ExportConfig, ExportError, OlderRecords, Report, Shape, TableRange,
+    held::{Held, Kept},
+    source::Source,
+    writer::Writer,
 };
 
-/// The size of a piece of text.
-const PIECE_BYTES: usize = 256 << 10;
-/// A piece ends after this many records, even if it is empty.
-const PIECE_RECORDS: usize = 16_384;
+/// A piece ends after this many steps or offsets, even if it is empty.
+const PIECE_STEPS: usize = 16_384;
+const PIECE_OFFSETS: u64 = 131_072;
 
-enum Writer {
-    Parquet(Box<ParquetWriter>),
-    Csv,
-    /// What precedes each cell.
-    Ndjson(Vec<Vec<u8>>),
+enum State {
+    /// The columns are not decided yet. They will include the known ones.
+    Sampling(Box<Held>, Option<Shape>),
+    /// The rows that were held come first.
+    Writing(Box<Writer>, VecDeque<Kept>),
 }
 
 /// An export in progress. Its rows are sorted by topic, partition and offset. Latest values come newest first, and
 /// summaries by window and group.
 pub struct Export {
-    client: Client,
-    config: ExportConfig,
-    /// The start of each part moves to the position after it, once it has been read.
-    range: TableRange,
-    columns: Columns,
-    decoder: Option<Decoder>,
-    /// Gives the rows of a decoded record, if the query has `UNNEST`.
-    unnesting: Option<RecordFilter>,
-    summaries: Option<Box<Summaries>>,
-    /// The part that is being read, and the offsets of those before it.
-    part: usize,
-    offsets_read: u64,
-    scan: Option<Scan>,
-    writer: Writer,
-    text: Vec<u8>,
+    source: Source,
+    /// The range before anything was read.
+    whole: TableRange,
+    state: State,
+    is_read: bool,
     bytes: u64,
     has_ended: bool,
     /// The counts so far.
@@ -54,46 +44,33 @@ impl Export {
     ///
     /// # Errors
     /// The range begins at a cursor that has missed records.
-    pub fn new(
+    pub fn new(client: Client, config: ExportConfig, range: TableRange, shape: &Shape) -> Result<Self, ExportError> {
+        let writer = Writer::new(&config, &range, shape.clone(), false);
+        Self::in_state(client, config, range, State::Writing(Box::new(writer), VecDeque::new()))
+    }
+
+    /// Prepares an export that finds its columns while it reads, and adds them to the known ones.
+    #[doc(hidden)]
+    pub fn sampling(
+        client: Client,
+        config: ExportConfig,
+        range: TableRange,
+        known: Option<Shape>,
+    ) -> Result<Self, ExportError> {
+        let held = Held::new(&config);
+        Self::in_state(client, config, range, State::Sampling(Box::new(held), known))
+    }
+
+    fn in_state(
         client: Client,
         config: ExportConfig,
         mut range: TableRange,
-        shape: &Shape,
+        state: State,
     ) -> Result<Self, ExportError> {
-        let (mut report, mut text) = (Report::default(), Vec::new());
-        range.missed.drain(..).try_for_each(|missed| report.miss(missed, config.allows_missed))?;
-        let columns = Columns::new(config.query_of_cells(), shape, config.format != Format::Parquet);
-        let writer = match config.format {
-            Format::Parquet => Writer::Parquet(Box::new(ParquetWriter::new(&columns.list)?)),
-            Format::Ndjson => Writer::Ndjson(text::json_names(&columns.list)),
-            Format::Csv => {
-                text::csv_header(&mut text, &columns.list, config.has_exact_text);
-                Writer::Csv
-            }
-        };
-        let summaries =
-            config.query.is_summary().then(|| Box::new(Summaries::new(client.clone(), config.clone(), range.clone())));
-        let decoder = config.decoder(&client).filter(|_| summaries.is_none());
-        let unnesting =
-            (config.query.changes_rows() && summaries.is_none()).then(|| RecordFilter::new(config.query.clone(), None));
-        let (part, offsets_read, scan, bytes, has_ended) = Default::default();
-        Ok(Self {
-            unnesting,
-            summaries,
-            client,
-            config,
-            range,
-            columns,
-            decoder,
-            part,
-            offsets_read,
-            scan,
-            writer,
-            text,
-            bytes,
-            has_ended,
-            report,
-        })
+        let mut report = Report { remarks: std::mem::take(&mut range.notes), ..Report::default() };
+        range.missed.drain(..).try_for_each(|missed| report.miss(missed, config.goes_past_missed()))?;
+        let source = Source::new(client, config, range.clone());
+        Ok(Self { source, whole: range, state, is_read: false, bytes: 0, has_ended: false, report })
     }
 
     /// Returns the next bytes, which may be none, or `None` after the last. The future must not be dropped.
@@ -106,21 +83,24 @@ impl Export {
             if self.has_ended {
                 return Ok(None);
             }
-            for _ in 0..PIECE_RECORDS {
-                if self.bytes >= self.config.bytes_max || !self.step().await? {
-                    return self.finish().await.map(Some);
+            let pause_at = self.offsets_read() + PIECE_OFFSETS;
+            for _ in 0..PIECE_STEPS {
+                if !self.step().await? {
+                    return Box::pin(self.finish()).await.map(Some);
                 }
-                if self.config.is_strict {
-                    self.update_report();
+                if self.source.config.is_strict {
+                    self.source.update(&mut self.report);
                     self.report.require_fit()?;
                 }
-                let piece = match &mut self.writer {
-                    Writer::Parquet(writer) if writer.is_full() => writer.flush().await?,
-                    _ if self.text.len() >= PIECE_BYTES => std::mem::take(&mut self.text),
-                    _ => continue,
-                };
-                self.bytes += piece.len() as u64;
-                return Ok(Some(piece));
+                match &mut self.state {
+                    State::Writing(writer, _) if writer.is_full() => {
+                        let piece = writer.flush().await?;
+                        self.bytes += piece.len() as u64;
+                        return Ok(Some(piece));
+                    }
+                    _ if self.source.offsets_read() >= pause_at => break,
+                    _ => {}
+                }
             }
             Ok(Some(Vec::new()))
         })
@@ -133,126 +113,110 @@ impl Export {
 
     /// Returns how many offsets of the range have been read.
     pub fn offsets_read(&self) -> u64 {
-        if let Some(summaries) = &self.summaries {
-            return summaries.offsets_read();
-        }
-        let current = self.scan.as_ref().zip(self.range.parts.get(self.part));
-        self.offsets_read + current.map_or(0, |(scan, part)| part.offsets().saturating_sub(scan.reader.offsets_left()))
+        self.source.offsets_read()
     }
 
     /// Returns where a later export continues this one after its end, if the range has one topic.
     pub fn cursor(&self) -> Option<Cursor> {
-        self.range.cursor(|part| part.start).filter(|_| self.summaries.is_none())
+        self.source.range.cursor(|part| part.start).filter(|_| !self.source.config.query.is_summary())
     }
 
-    /// Returns the counts of the report, and `before_from` if records are older than the start of the range.
+    /// Returns the counts of the report, and `before_from` if records are older than the start of the range. `untimed`
+    /// appears if records lack the time that their topic names.
     pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let older = Some(("before_from", self.older().records())).filter(|(_, count)| *count > 0);
-        self.report.counts().into_iter().chain(older)
+        let rare = [
+            ("before_from", self.older().map_or(0, OlderRecords::records)),
+            ("untimed", self.report.tally.untimed().records),
+        ];
+        self.report.counts().into_iter().chain(rare.into_iter().filter(|(_, count)| *count > 0))
     }
 
     /// Returns the sentences that explain the counts.
     pub fn notes(&self) -> Vec<String> {
-        self.older().note().into_iter().chain(self.report.notes(&self.config.query)).collect()
+        self.older()
+            .and_then(OlderRecords::note)
+            .into_iter()
+            .chain(self.report.notes(&self.source.config.query))
+            .collect()
     }
 
-    fn older(&self) -> &OlderRecords {
-        self.summaries.as_deref().map_or(&self.range.older, Summaries::older)
+    /// Returns the columns so far, once they are decided.
+    #[doc(hidden)]
+    pub fn shape(&self) -> Option<&Shape> {
+        if let State::Writing(writer, _) = &self.state { Some(&writer.shape) } else { None }
     }
 
-    /// Handles one record. Returns false at the end of the range.
+    #[doc(hidden)]
+    pub fn decoder(&mut self) -> Option<&mut Decoder> {
+        self.source.decoder.as_mut()
+    }
+
+    fn older(&self) -> Option<&OlderRecords> {
+        self.source.older().or(if let State::Writing(writer, _) = &self.state { Some(&writer.older) } else { None })
+    }
+
+    /// Handles some records. Returns false at the end of the table.
     async fn step(&mut self) -> Result<bool, ExportError> {
-        if let Some(summaries) = &mut self.summaries {
-            match summaries.step(&mut self.report).await? {
-                SummaryStep::Read => {}
-                SummaryStep::Row(row) => self.write(&row),
-                SummaryStep::End => return Ok(false),
+        let Self { source, report, .. } = self;
+        match &mut self.state {
+            State::Sampling(held, _) if self.is_read || held.is_full() => Box::pin(self.begin_writing()).await?,
+            State::Sampling(held, _) => {
+                let stepped = source
+                    .step(report, &mut |range, entry, report| {
+                        held.add(range, entry, report);
+                        !held.is_full()
+                    })
+                    .await;
+                self.is_read = !stepped?;
             }
-            return Ok(true);
-        }
-        let Some(part) = self.range.parts.get(self.part) else { return Ok(false) };
-        let found = match &mut self.scan {
-            Some(scan) => scan.next(&self.client, part).await?,
-            None if part.start.offset == part.end => None,
-            None => {
-                let scan = Scan::open(&self.client, &self.config, &self.range, part);
-                self.scan = Some(scan.await?);
-                return Ok(true);
+            State::Writing(writer, held) if !held.is_empty() => {
+                held.pop_front().into_iter().for_each(|kept| writer.add(&source.range, kept.entry(), report));
             }
-        };
-        match found {
-            Some(Found::Record(mut record)) => {
-                if let Some(decoder) = &mut self.decoder {
-                    decoder.decode(&part.topic, part.partition, &mut record).await?;
-                    if self.config.waits_for_schemas() && decoder.undecoded.records > 0 {
-                        return Err(ExportError::Undecoded(decoder.undecoded.first.clone()));
-                    }
-                }
-                match &mut self.unnesting {
-                    Some(filter) => {
-                        filter.rows(&part.topic, part.partition, record).await?.iter().for_each(|row| self.write(row))
-                    }
-                    None => self.write(&record),
-                }
+            State::Writing(..) if self.is_read || self.bytes >= source.config.bytes_max => return Ok(false),
+            State::Writing(writer, held) => {
+                held.shrink_to_fit();
+                let stepped = source
+                    .step(report, &mut |range, entry, report| {
+                        writer.add(range, entry, report);
+                        !writer.is_full()
+                    })
+                    .await;
+                self.is_read = !stepped?;
             }
-            Some(Found::Missed(missed)) => self.report.miss(missed, self.config.allows_missed)?,
-            Some(Found::Keyless(offset)) => self.report.keyless.add((&part.topic, part.partition, offset), ""),
-            Some(Found::Skipped) => {}
-            None => self.end_part(),
         }
         Ok(true)
     }
 
-    fn end_part(&mut self) {
-        let Some(part) = self.range.parts.get_mut(self.part) else { return };
-        (self.part, self.offsets_read) = (self.part + 1, self.offsets_read + part.offsets());
-        if let Some(scan) = self.scan.take() {
-            let reached =
-                scan.reader.cursor().position(part.partition).filter(|_| self.config.latest_keys_max.is_none());
-            part.start = reached.unwrap_or(part.end_position());
+    async fn begin_writing(&mut self) -> Result<(), ExportError> {
+        let State::Sampling(held, known) = &mut self.state else { return Ok(()) };
+        let Source { client, config, range, .. } = &self.source;
+        if !self.is_read && !config.has_large_sample() {
+            held.samples.glance(client, config, range, self.source.unread()).await?;
         }
-    }
-
-    fn write(&mut self, record: &Record) {
-        let (topic, partition) = self.range.parts.get(self.part).map_or(("", 0), |part| (&part.topic, part.partition));
-        let (report, query) = (&mut self.report, &self.columns.query);
-        let (row, place) = (Row::new(topic, partition, record), (topic, partition, record.offset));
-        if query.matches(&row) {
-            let cells = self.columns.cells(&row);
-            if let Some(name) = &cells.misfit {
-                report
-                    .misfits
-                    .add(place, &if report.misfits.records == 0 { format!("field {name:?}") } else { String::new() });
-            }
-            match &mut self.writer {
-                Writer::Parquet(writer) => writer.add(&cells.values),
-                Writer::Ndjson(names) => text::json_row(&mut self.text, names, &cells.values),
-                Writer::Csv if text::csv_row(&mut self.text, &cells.values, self.config.has_exact_text) => {
-                    report.formulas.add(place, "");
-                }
-                Writer::Csv => {}
-            }
-            report.rows += 1;
-            self.range.older.check(place, record.timestamp_ms);
-        }
-        report.tally.add(&row);
-    }
-
-    fn update_report(&mut self) {
-        self.unnesting.iter().for_each(|filter| self.report.take_counts(filter));
-        self.decoder.iter().for_each(|decoder| self.report.take_decoding(decoder));
+        let shape = held.samples.shape(client, config, &self.whole, known.as_ref()).await?;
+        let rows = std::mem::take(&mut held.rows);
+        self.state = State::Writing(Box::new(Writer::new(config, range, shape, true)), rows);
+        Ok(())
     }
 
     async fn finish(&mut self) -> Result<Vec<u8>, ExportError> {
-        self.end_part();
+        self.source.end_part();
         self.has_ended = true;
-        self.update_report();
+        self.source.update(&mut self.report);
+        let Source { client, config, .. } = &self.source;
+        if !config.is_incremental {
+            if self.report.rows == 0 && !config.query.is_summary() {
+                self.report.remarks.extend(self.whole.explain_empty(client, &config.filter(client)).await);
+            }
+            let changes = self.shape().map(|shape| shape.changes_since(&Shape::default()));
+            self.report.remarks.extend(changes.into_iter().flatten());
+        }
         let mut footer: Map<_, _> = self.counts().map(|(name, count)| (name.into(), count.into())).collect();
         footer.insert("notes".into(), self.notes().into());
         footer.extend(self.cursor().map(|cursor| ("next_cursor".into(), cursor.to_string().into())));
-        match &mut self.writer {
-            Writer::Parquet(writer) => Ok(writer.finish(Value::Object(footer).to_string()).await?),
-            Writer::Csv | Writer::Ndjson(_) => Ok(std::mem::take(&mut self.text)),
+        match &mut self.state {
+            State::Writing(writer, _) => writer.finish(Value::Object(footer).to_string()).await,
+            State::Sampling(..) => Ok(Vec::new()),
         }
     }
 }

@@ -21,6 +21,8 @@ pub(crate) enum Kind {
     Micros,
     /// A time in nanoseconds, which must lie between the years 1678 and 2261.
     Nanos,
+    /// The same as a plain integer. It stands beside a coarser time in Parquet, because Spark refuses the other type.
+    Count,
 }
 
 impl Kind {
@@ -29,7 +31,7 @@ impl Kind {
         match self {
             Self::Millis => Some(1_000_000),
             Self::Micros => Some(1000),
-            Self::Nanos => Some(1),
+            Self::Nanos | Self::Count => Some(1),
             _ => None,
         }
     }
@@ -42,9 +44,19 @@ impl Kind {
             Self::Double => "double",
             Self::Text | Self::Any => "text",
             Self::Millis | Self::Micros => "timestamp",
-            Self::Nanos => "timestamp_ns",
+            Self::Nanos | Self::Count => "ns",
         }
     }
+
+    /// Returns the cell for a number in quotes.
+    pub fn fit_unquoted(self, value: &Value<'_>) -> Option<Value<'static>> {
+        match self {
+            Self::Integer => value.unquoted()?.integer().map(Value::Integer),
+            Self::Double => value.unquoted()?.exact_double().map(Value::Double),
+            _ => None,
+        }
+    }
+
     /// Returns the cell for a value, or `None` if it would lose something. `keeps_digits` leaves numbers as they were sent.
     pub fn fit(self, value: Value<'_>, keeps_digits: bool) -> Option<Value<'_>> {
         match (self, &value) {
@@ -61,6 +73,9 @@ impl Kind {
             }
             _ => {
                 let (unit, count) = (self.time_unit()?, value.nanoseconds()?);
+                if self == Self::Count {
+                    return count.try_into().ok().map(Value::Integer);
+                }
                 Value::from_nanoseconds(count).filter(|_| count % unit == 0 && i64::try_from(count / unit).is_ok())
             }
         }
@@ -79,6 +94,8 @@ pub(crate) struct Votes {
     times: u64,
     /// The texts that stand for NaN or an infinity.
     not_finite: u64,
+    /// The texts that are numbers in quotes.
+    quoted: u64,
     has_large_integer: bool,
     has_fraction: bool,
     has_micros: bool,
@@ -103,6 +120,7 @@ impl Votes {
             self.has_nanos |= count % 1000 != 0;
         }
         self.not_finite += u64::from(value.not_finite().is_some());
+        self.quoted += u64::from(Kind::Double.fit_unquoted(value).is_some());
         match value {
             Value::Boolean(_) => self.booleans += 1,
             Value::Text(_) => self.texts += 1,
@@ -137,6 +155,12 @@ impl Votes {
             _ if self.values == 0 => return None,
             _ if is_usual(self.numbers) && self.has_large_integer && !self.has_fraction => Kind::Integer,
             _ if is_usual(self.numbers + self.not_finite) && (self.numbers > 0 || is_incremental) => Kind::Double,
+            _ if is_usual(self.numbers + self.not_finite + self.quoted)
+                && self.numbers > 0
+                && !self.has_large_integer =>
+            {
+                Kind::Double
+            }
             _ if is_usual(self.booleans) => Kind::Boolean,
             _ if is_usual(self.texts) => Kind::Text,
             _ if is_usual(self.times) => time,
@@ -148,6 +172,8 @@ impl Votes {
     pub fn further_kind(&self, known: &[Kind]) -> Option<Kind> {
         let kind = match self.kind(true)? {
             _ if self.values == self.not_finite => return None,
+            Kind::Text if self.texts == self.quoted + self.not_finite && known.contains(&Kind::Double) => return None,
+            Kind::Nanos => Kind::Count,
             // The round in which a field changes has values of both types.
             Kind::Any | Kind::Text
                 if self.numbers > 0 && self.numbers >= self.values / 10 && !known.contains(&Kind::Double) =>
@@ -161,6 +187,7 @@ impl Votes {
             (Kind::Integer, Kind::Double) => !self.has_fraction && self.stated != Some(Type::Double),
             (Kind::Double, Kind::Integer) => !self.has_large_integer,
             (Kind::Text, Kind::Any) | (Kind::Nanos | Kind::Micros, Kind::Micros | Kind::Millis) => true,
+            (Kind::Nanos, Kind::Count) | (Kind::Count, Kind::Micros | Kind::Millis) => true,
             (Kind::Millis, Kind::Micros) => !self.has_micros,
             (column, kind) => column == kind,
         };

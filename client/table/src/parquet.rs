@@ -1,6 +1,7 @@
-//! Writes rows as Parquet, one row group at a time, and reads what the footer says about an export.
+//! Writes rows as Parquet, one row group at a time. A column can be added at any time: the footer lists the columns, and
+//! the earlier row groups get chunks of nulls just before it.
 
-use std::{fs::File, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
 use parquet::{
@@ -9,21 +10,20 @@ use parquet::{
     data_type::ByteArray,
     errors::ParquetError,
     file::{
-        metadata::{KeyValue, ParquetMetaDataReader},
+        metadata::{
+            ColumnChunkMetaData, FileMetaData, KeyValue, ParquetMetaData, ParquetMetaDataWriter, RowGroupMetaData,
+        },
         properties::{EnabledStatistics, WriterProperties},
-        reader::ChunkReader,
-        writer::{SerializedFileWriter, SerializedPageWriter, TrackedWrite},
+        writer::{SerializedPageWriter, TrackedWrite},
     },
-    schema::types::{ColumnPath, Type},
+    schema::types::{ColumnPath, SchemaDescPtr, SchemaDescriptor, Type},
 };
-use tidemark_client::Cursor;
 use tidemark_query::Value;
 use tokio::task::yield_now;
 
-use crate::{ExportError, columns::Column, kind::Kind};
+use crate::{ExportError, columns::Column, footer::FOOTER_KEY, kind::Kind};
 
-/// The key in the footer whose value is a JSON object with the counts of the export and its `next_cursor`.
-const FOOTER_KEY: &str = "tidemark";
+const MAGIC: &[u8] = b"PAR1";
 /// The cells that are kept for a row group. The footer stays in memory and grows with each column of each group, so a wide
 /// table has larger groups.
 const GROUP_BYTES: usize = 8 << 20;
@@ -49,44 +49,55 @@ struct Buffer {
     text_ends: Vec<usize>,
 }
 
+impl Buffer {
+    fn of_nulls(rows: usize) -> Self {
+        Self { levels: vec![0; rows], ..Self::default() }
+    }
+}
+
+/// A column with the cells of the current row group.
+struct Field {
+    name: String,
+    kind: Kind,
+    buffer: Buffer,
+    /// Its chunks in the last of the finished row groups.
+    chunks: Vec<ColumnChunkMetaData>,
+}
+
 pub(crate) struct ParquetWriter {
-    file: SerializedFileWriter<Vec<u8>>,
-    buffers: Vec<(Kind, Buffer)>,
+    fields: Vec<Field>,
+    /// The rows of each finished row group, and of the current one.
+    groups: Vec<usize>,
+    rows: usize,
     bytes: usize,
+    /// The bytes that have not been returned yet, and the size of those before them.
+    out: Vec<u8>,
+    returned_bytes: usize,
 }
 
 impl ParquetWriter {
-    pub fn new(columns: &[Column]) -> Result<Self, ParquetError> {
-        let mut properties = WriterProperties::builder()
-            .set_compression(Compression::ZSTD(Default::default()))
-            .set_statistics_enabled(EnabledStatistics::Chunk)
-            .set_offset_index_disabled(true);
-        let mut fields = Vec::with_capacity(columns.len());
+    pub fn new(columns: &[Column]) -> Self {
+        let mut writer =
+            Self { fields: Vec::new(), groups: Vec::new(), rows: 0, bytes: 0, out: MAGIC.to_vec(), returned_bytes: 0 };
+        writer.set_columns(columns);
+        writer
+    }
+
+    /// The columns must include all earlier ones, with their types.
+    pub fn set_columns(&mut self, columns: &[Column]) {
+        let mut known: HashMap<_, _> = self.fields.drain(..).map(|field| (field.name.clone(), field)).collect();
         for Column { name, kind, .. } in columns {
-            let (physical, logical) = match kind {
-                Kind::Boolean => (Physical::BOOLEAN, None),
-                Kind::Integer => (Physical::INT64, None),
-                Kind::Double => (Physical::DOUBLE, None),
-                Kind::Text | Kind::Any => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
-                Kind::Millis => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MILLIS))),
-                Kind::Micros => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
-                Kind::Nanos => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::NANOS))),
-            };
-            if physical == Physical::INT64 {
-                // Offsets and times rarely repeat.
-                properties = properties.set_column_dictionary_enabled(ColumnPath::from(name.clone()), false);
-            }
-            let field = Type::primitive_type_builder(name, physical).with_repetition(Repetition::OPTIONAL);
-            fields.push(Arc::new(field.with_logical_type(logical).build()?));
+            self.fields.push(known.remove(name).unwrap_or_else(|| {
+                self.bytes += self.rows * size_of::<i16>();
+                Field { name: name.clone(), kind: *kind, buffer: Buffer::of_nulls(self.rows), chunks: Vec::new() }
+            }));
         }
-        let schema = Type::group_type_builder("record").with_fields(fields).build()?;
-        let file = SerializedFileWriter::new(Vec::new(), Arc::new(schema), Arc::new(properties.build()))?;
-        Ok(Self { file, buffers: columns.iter().map(|column| (column.kind, Buffer::default())).collect(), bytes: 0 })
     }
 
     /// Adds cells that fit their columns.
     pub fn add(&mut self, cells: &[Value<'_>]) {
-        for ((kind, buffer), cell) in self.buffers.iter_mut().zip(cells) {
+        self.rows += 1;
+        for (Field { kind, buffer, .. }, cell) in self.fields.iter_mut().zip(cells) {
             buffer.levels.push(i16::from(*cell != Value::Null));
             self.bytes += size_of::<i16>() + if *cell == Value::Null { 0 } else { size_of::<i64>() };
             match cell {
@@ -110,37 +121,111 @@ impl ParquetWriter {
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes >= GROUP_BYTES.max(GROUP_BYTES_PER_COLUMN * self.buffers.len())
+        self.bytes >= GROUP_BYTES.max(GROUP_BYTES_PER_COLUMN * self.fields.len())
     }
 
     /// Ends the row group, and returns the bytes that have not been returned yet.
     pub async fn flush(&mut self) -> Result<Vec<u8>, ParquetError> {
-        if std::mem::take(&mut self.bytes) > 0 {
-            // The writer of a row group cannot be kept across an await, so the columns are encoded beside it.
-            let mut chunks = Vec::with_capacity(self.buffers.len());
-            for (index, (_, buffer)) in self.buffers.iter_mut().enumerate() {
-                let (descriptor, mut chunk) = (self.file.schema_descr().column(index), TrackedWrite::new(Vec::new()));
-                let pages = Box::new(SerializedPageWriter::new(&mut chunk));
-                let mut column = get_column_writer(descriptor, self.file.properties().clone(), pages);
-                write_column(&mut column, std::mem::take(buffer)).await?;
-                let closed = column.close()?;
-                chunks.push((Bytes::from(chunk.into_inner()?), closed));
+        if self.rows > 0 {
+            let (schema, properties) = (self.schema()?, self.properties());
+            for index in 0..self.fields.len() {
+                let buffer = std::mem::take(&mut self.fields[index].buffer);
+                let chunk = self.write_chunk((&schema, &properties, index), buffer).await?;
+                self.fields[index].chunks.push(chunk);
             }
-            let mut group = self.file.next_row_group()?;
-            chunks.into_iter().try_for_each(|(chunk, closed)| group.append_column(&chunk, closed))?;
-            group.close()?;
+            self.groups.push(std::mem::take(&mut self.rows));
+            self.bytes = 0;
         }
-        self.file.flush()?;
-        Ok(std::mem::take(self.file.inner_mut()))
+        self.returned_bytes += self.out.len();
+        Ok(std::mem::take(&mut self.out))
     }
 
     /// Ends the file, and returns its last bytes.
     pub async fn finish(&mut self, footer: String) -> Result<Vec<u8>, ParquetError> {
         let mut bytes = self.flush().await?;
-        self.file.append_key_value_metadata(KeyValue::new(FOOTER_KEY.to_owned(), footer));
-        self.file.finish()?;
-        bytes.append(self.file.inner_mut());
+        // Spark places a row group by its first column, so that must be one of those that it was written with.
+        let oldest = self.fields.iter().position(|field| field.chunks.len() == self.groups.len()).unwrap_or(0);
+        self.fields[..=oldest].rotate_right(1);
+        let (schema, properties) = (self.schema()?, self.properties());
+        let mut groups = Vec::with_capacity(self.groups.len());
+        while let Some(rows) = self.groups.pop() {
+            let mut chunks = Vec::with_capacity(self.fields.len());
+            for index in 0..self.fields.len() {
+                chunks.push(match self.fields[index].chunks.pop() {
+                    Some(chunk) => chunk,
+                    None => self.write_chunk((&schema, &properties, index), Buffer::of_nulls(rows)).await?,
+                });
+            }
+            let group = RowGroupMetaData::builder(schema.clone())
+                .set_num_rows(rows as i64)
+                .set_total_byte_size(chunks.iter().map(ColumnChunkMetaData::uncompressed_size).sum())
+                .set_file_offset(chunks[0].byte_range().0 as i64);
+            groups.push(group.set_column_metadata(chunks).build()?);
+        }
+        groups.reverse();
+        let rows = groups.iter().map(RowGroupMetaData::num_rows).sum();
+        let entries = vec![KeyValue::new(FOOTER_KEY.to_owned(), footer)];
+        let file = FileMetaData::new(1, rows, Some(properties.created_by().to_owned()), Some(entries), schema, None);
+        bytes.append(&mut self.out);
+        ParquetMetaDataWriter::new(&mut bytes, &ParquetMetaData::new(file, groups)).finish()?;
         Ok(bytes)
+    }
+
+    async fn write_chunk(
+        &mut self,
+        (schema, properties, index): (&SchemaDescPtr, &Arc<WriterProperties>, usize),
+        buffer: Buffer,
+    ) -> Result<ColumnChunkMetaData, ParquetError> {
+        let mut chunk = TrackedWrite::new(Vec::new());
+        let mut column = get_column_writer(
+            schema.column(index),
+            properties.clone(),
+            Box::new(SerializedPageWriter::new(&mut chunk)),
+        );
+        write_column(&mut column, buffer).await?;
+        let written = column.close()?.metadata;
+        let start = (self.returned_bytes + self.out.len()) as i64;
+        self.out.extend(chunk.into_inner()?);
+        let (data, dictionary) = (written.data_page_offset(), written.dictionary_page_offset());
+        written
+            .into_builder()
+            .set_data_page_offset(start + data)
+            .set_dictionary_page_offset(dictionary.map(|own| start + own))
+            .build()
+    }
+
+    fn schema(&self) -> Result<SchemaDescPtr, ParquetError> {
+        let typed = |Field { name, kind, .. }: &Field| {
+            let (physical, logical) = types_of(*kind);
+            let field = Type::primitive_type_builder(name, physical).with_repetition(Repetition::OPTIONAL);
+            field.with_logical_type(logical).build().map(Arc::new)
+        };
+        let fields = self.fields.iter().map(typed).collect::<Result<_, _>>()?;
+        Ok(Arc::new(SchemaDescriptor::new(Arc::new(Type::group_type_builder("record").with_fields(fields).build()?))))
+    }
+
+    fn properties(&self) -> Arc<WriterProperties> {
+        let mut properties = WriterProperties::builder()
+            .set_compression(Compression::ZSTD(Default::default()))
+            .set_statistics_enabled(EnabledStatistics::Chunk)
+            .set_offset_index_disabled(true);
+        // Offsets and times rarely repeat.
+        for field in self.fields.iter().filter(|field| types_of(field.kind).0 == Physical::INT64) {
+            properties = properties.set_column_dictionary_enabled(ColumnPath::from(field.name.clone()), false);
+        }
+        Arc::new(properties.build())
+    }
+}
+
+fn types_of(kind: Kind) -> (Physical, Option<LogicalType>) {
+    match kind {
+        Kind::Boolean => (Physical::BOOLEAN, None),
+        Kind::Integer | Kind::Count => (Physical::INT64, None),
+        Kind::Double => (Physical::DOUBLE, None),
+        Kind::Text | Kind::Any => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
+        Kind::Millis => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MILLIS))),
+        Kind::Micros => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
+        Kind::Nanos => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::NANOS))),
     }
 }
 
@@ -163,34 +248,4 @@ async fn write_column(column: &mut ColumnWriter<'_>, buffer: Buffer) -> Result<(
         yield_now().await;
     }
     Ok(())
-}
-
-/// Returns the position after the records of a Parquet file that was exported from one topic.
-///
-/// # Errors
-/// The file cannot be read, or is another kind of file.
-pub fn next_cursor_of(file: &File) -> Result<Cursor, String> {
-    next_cursor(file)
-}
-
-/// Does the same as [`next_cursor_of`] with the end of a file, which must have at least [`footer_bytes`].
-///
-/// # Errors
-/// The footer is not complete, or belongs to another kind of file.
-pub fn next_cursor_in(tail: &Bytes) -> Result<Cursor, String> {
-    next_cursor(tail)
-}
-
-/// Returns how many bytes the footer takes at the end of a Parquet file, given at least the last eight.
-pub fn footer_bytes(tail: &[u8]) -> Option<u64> {
-    Some(u64::from(u32::from_le_bytes(*tail.strip_suffix(b"PAR1")?.last_chunk()?)) + 8)
-}
-
-fn next_cursor(file: &impl ChunkReader) -> Result<Cursor, String> {
-    let metadata = ParquetMetaDataReader::new().parse_and_finish(file).map_err(|error| error.to_string())?;
-    let mut entries = metadata.file_metadata().key_value_metadata().into_iter().flatten();
-    let footer = entries.find(|entry| entry.key == FOOTER_KEY).and_then(|entry| entry.value.as_deref());
-    let footer: serde_json::Value = serde_json::from_str(footer.unwrap_or_default()).unwrap_or_default();
-    let cursor = footer["next_cursor"].as_str().and_then(|text| text.parse().ok());
-    cursor.ok_or_else(|| "its footer has no position, so another program has written it".to_owned())
 }

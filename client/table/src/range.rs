@@ -7,9 +7,9 @@ use tidemark_client::{
     Bound, Client, Cursor, Event, Isolation, Missed, Next, Position, TopicReader, TopicReaderConfig, admin::OffsetSpec,
     wire::own_topics::is_reserved,
 };
-use tidemark_query::time;
+use tidemark_query::{Query, position::time_in_digits, time, times_between};
 
-use crate::{ExportError, OlderRecords};
+use crate::{ExportConfig, ExportError, OlderRecords};
 
 /// The number of topics that are looked up at once.
 const CONCURRENT_TOPICS: usize = 16;
@@ -35,6 +35,11 @@ impl Part {
         u64::try_from(self.end.saturating_sub(self.start.offset)).unwrap_or(0)
     }
 
+    pub(crate) fn bound_at(&self, offset: i64) -> Bound {
+        let position = Position { topic_id: self.start.topic_id, ..Position::at(offset) };
+        Bound::Cursor(Cursor::from_iter([(self.partition, position)]))
+    }
+
     pub(crate) fn end_position(&self) -> Position {
         Position { topic_id: self.start.topic_id, ..Position::at(self.end) }
     }
@@ -47,7 +52,13 @@ pub struct TableRange {
     pub parts: Vec<Part>,
     /// What a cursor has missed before the first record.
     pub(crate) missed: Vec<Missed>,
+    /// The timestamps that are selected, and the times in topics that name the time of their payloads.
     pub(crate) timestamps: Option<Range<i64>>,
+    pub(crate) payload_times: Option<Range<i64>>,
+    /// The bounds, after numbers that were meant as times have become those.
+    pub(crate) bounds: TopicReaderConfig,
+    /// Says which numbers these were.
+    pub(crate) notes: Vec<String>,
     pub(crate) older: OlderRecords,
     pub(crate) isolation: Isolation,
     /// Whether the range ends where the logs did.
@@ -56,7 +67,7 @@ pub struct TableRange {
 
 impl TableRange {
     /// Resolves the partitions, the bounds and the isolation level of `config` in each topic. An offset far beyond the end of
-    /// every partition counts as a time if it is one between 2002 and 2100.
+    /// every partition counts as a time if it is one between 2002 and 2100, or spells such a date.
     ///
     /// # Errors
     /// The bounds are reversed, a topic or a partition is unknown, or a request failed.
@@ -65,34 +76,95 @@ impl TableRange {
         topics: &'a [String],
         config: &'a TopicReaderConfig,
     ) -> BoxFuture<'a, Result<Self, ExportError>> {
+        Box::pin(async move { Self::resolve_for(client, topics, config, &Query::default()).await })
+    }
+
+    /// Like [`Self::resolve`], for a query that has the settings of the topics.
+    #[doc(hidden)]
+    pub fn resolve_for<'a>(
+        client: &'a Client,
+        topics: &'a [String],
+        config: &'a TopicReaderConfig,
+        query: &'a Query,
+    ) -> BoxFuture<'a, Result<Self, ExportError>> {
         Box::pin(async move {
-            let config = &with_times(client, topics, config).await?;
+            let (config, notes) = with_times(client, topics, config, query).await?;
             if config.is_reversed() {
                 return Err(ExportError::Reversed);
             }
-            let (timestamps, ends_at_latest) = (config.timestamps(), config.to == Bound::Latest);
-            let mut range = Self {
-                parts: Vec::new(),
-                missed: Vec::new(),
-                timestamps,
-                older: OlderRecords::of(config),
-                isolation: config.isolation,
-                ends_at_latest,
+            let mut range = Self::of(Vec::new(), config.clone());
+            range.notes = notes;
+            let of_topic = async |topic: &String| {
+                let times = range.payload_times.clone().filter(|_| query.has_clock(topic));
+                let records = times.map(|times| query.of_topic(topic).wanted_times(times));
+                parts_of(client, topic, &TopicReaderConfig { records, ..config.clone() }).await
             };
+            let mut all = Vec::new();
             for some in topics.chunks(CONCURRENT_TOPICS) {
-                for (parts, missed) in try_join_all(some.iter().map(|topic| parts_of(client, topic, config))).await? {
-                    range.parts.extend(parts);
-                    range.missed.extend(missed);
-                }
+                all.extend(try_join_all(some.iter().map(&of_topic)).await?);
+            }
+            for (parts, missed) in all {
+                range.parts.extend(parts);
+                range.missed.extend(missed);
             }
             Ok(range)
         })
     }
 
+    /// Returns a range that selects within these offsets by the times of `bounds`.
+    pub(crate) fn of(parts: Vec<Part>, bounds: TopicReaderConfig) -> Self {
+        Self {
+            parts,
+            missed: Vec::new(),
+            timestamps: bounds.timestamps(),
+            payload_times: times_between(&bounds),
+            notes: Vec::new(),
+            older: OlderRecords::of(&bounds),
+            isolation: bounds.isolation,
+            ends_at_latest: bounds.to == Bound::Latest,
+            bounds,
+        }
+    }
+
+    /// Makes a range without an end take all records from the first of its time on, also where the time is in the payloads.
+    #[doc(hidden)]
+    pub async fn seek(&mut self, client: &Client, config: &ExportConfig) -> Result<(), ExportError> {
+        self.payload_times = None;
+        let filter = config.filter(client);
+        for parts in self.parts.chunk_by_mut(|one, other| one.topic == other.topic) {
+            if let Bound::Cursor(starts) = filter.seek(client, &parts[0].topic, &self.bounds).await? {
+                for part in parts {
+                    part.start = starts.position(part.partition).unwrap_or(part.start);
+                    part.end = part.end.max(part.start.offset);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the same range for other offsets.
     #[must_use]
     pub fn with_parts(&self, parts: Vec<Part>) -> Self {
-        Self { parts, missed: Vec::new(), timestamps: self.timestamps.clone(), older: OlderRecords::default(), ..*self }
+        Self {
+            payload_times: self.payload_times.clone(),
+            older: OlderRecords::default(),
+            ..Self::of(parts, self.bounds.clone())
+        }
+    }
+
+    /// Returns the times that are selected in a topic.
+    pub(crate) fn times_in(&self, topic: &str, query: &Query) -> Option<&Range<i64>> {
+        if query.has_clock(topic) { self.payload_times.as_ref() } else { self.timestamps.as_ref() }
+    }
+
+    pub(crate) fn topics(&self) -> Vec<String> {
+        self.parts.chunk_by(|one, other| one.topic == other.topic).map(|parts| parts[0].topic.clone()).collect()
+    }
+
+    /// Returns sentences about the bounds that were read as times.
+    #[doc(hidden)]
+    pub fn notes(&self) -> &[String] {
+        &self.notes
     }
 
     /// Returns the number of offsets, which is an upper bound for the number of records.
@@ -113,29 +185,33 @@ impl TableRange {
     }
 }
 
-/// Replaces the offsets that must have been meant as times.
-async fn with_times(
+/// Replaces the offsets that must have been meant as times, and returns a sentence for each.
+#[doc(hidden)]
+pub async fn with_times(
     client: &Client,
     topics: &[String],
     config: &TopicReaderConfig,
-) -> Result<TopicReaderConfig, ExportError> {
-    const PLAUSIBLE_MS: Range<i64> = 1_000_000_000_001..4_102_444_800_000;
+    query: &Query,
+) -> Result<(TopicReaderConfig, Vec<String>), ExportError> {
     let mut config = config.clone();
+    let mut notes = Vec::new();
     // An end may be far beyond the log on purpose, so it is an offset if the start is one.
     let mut may_be_time = true;
     for bound in [&mut config.from, &mut config.to] {
         let Bound::Offset(number) = *bound else { continue };
-        if let Some(ms) =
-            time::of_search(&number.to_string()).ok().filter(|ms| may_be_time && PLAUSIBLE_MS.contains(ms))
-        {
+        if let Some(ms) = time_in_digits(number, query.zone()).filter(|_| may_be_time) {
             let whole = TableRange::resolve(client, topics, &TopicReaderConfig::default()).await?;
+            let time = time::format(ms);
             if whole.parts.iter().all(|part| part.end < number / 2) {
                 *bound = Bound::Timestamp(ms);
+                notes.push(format!("{number} lies far beyond every offset, so it counts as the time {time}"));
+            } else {
+                notes.push(format!("{number} counts as an offset; if you mean a time, write {time}"));
             }
         }
         may_be_time = !matches!(bound, Bound::Offset(1..));
     }
-    Ok(config)
+    Ok((config, notes))
 }
 
 async fn parts_of(
@@ -175,7 +251,7 @@ async fn parts_of(
 
 /// Whether a name has a `*`, which stands for any characters. No topic has one.
 pub fn is_pattern(name: &str) -> bool {
-    name.contains('*')
+    tidemark_client::wire::topic_pattern::is_pattern(name)
 }
 
 /// Returns the sorted topics that a name or a pattern stands for. A pattern leaves out internal topics.

@@ -1,7 +1,7 @@
 //! What an export has to say besides its table, and why one fails.
 
 use tidemark_client::{ClientError, Missed, ReadError};
-use tidemark_query::{Count, Decoder, Query, RecordFilter, SchemaError, Tally};
+use tidemark_query::{Count, Decoder, FollowError, Query, RecordFilter, SchemaError, Tally};
 
 /// The most reports of missed records that are kept.
 const MISSED_MAX: usize = 100;
@@ -44,6 +44,16 @@ impl From<ClientError> for ExportError {
     }
 }
 
+impl From<FollowError> for ExportError {
+    fn from(error: FollowError) -> Self {
+        match error {
+            FollowError::Read(error) => error.into(),
+            FollowError::Schema(error) => error.into(),
+            other => ClientError::Invalid(other.to_string()).into(),
+        }
+    }
+}
+
 /// The counts of an export.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
@@ -65,6 +75,9 @@ pub struct Report {
     pub missed: Vec<Missed>,
     /// The offsets of all such reports.
     pub missed_offsets: u64,
+    /// The first sentences about anything else.
+    #[doc(hidden)]
+    pub remarks: Vec<String>,
 }
 
 impl Report {
@@ -74,6 +87,12 @@ impl Report {
         self.missed_offsets += missed.offsets.end.abs_diff(missed.offsets.start);
         self.missed.extend((self.missed.len() < MISSED_MAX).then_some(missed));
         failure.map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn remark(&mut self, sentence: String) {
+        if self.remarks.len() < MISSED_MAX && !self.remarks.contains(&sentence) {
+            self.remarks.push(sentence);
+        }
     }
 
     pub(crate) fn take_counts(&mut self, filter: &RecordFilter) {
@@ -87,8 +106,10 @@ impl Report {
 
     /// Returns the error of a strict export.
     pub(crate) fn require_fit(&self) -> Result<(), ExportError> {
-        let mut counts =
-            [&self.undecoded, &self.partly_decoded, &self.misfits].into_iter().chain(self.tally.failures());
+        let mut counts = [&self.undecoded, &self.partly_decoded, &self.misfits]
+            .into_iter()
+            .chain(self.tally.failures())
+            .chain([self.tally.untimed(), self.tally.unquoted()]);
         counts.find(|count| count.records > 0).map_or(Ok(()), |count| Err(ExportError::Misfit(count.first.clone())))
     }
 
@@ -118,6 +139,7 @@ impl Report {
             .map(Missed::to_string)
             .chain(self.tally.notes(query))
             .chain(counted.into_iter().flatten())
+            .chain(self.remarks.iter().cloned())
             .collect()
     }
 }

@@ -1,25 +1,28 @@
 //! Reads the records of one part that lie in the range: all of them, or the latest of each key.
 
-use std::{
-    collections::HashSet,
-    hash::{DefaultHasher, Hash, Hasher},
-    ops::Range,
+use std::ops::Range;
+
+use tidemark_client::{
+    Bound, Client, Cursor, Event, Missed, Next, Order, ReadError, Record, TopicReader, TopicReaderConfig,
 };
 
-use tidemark_client::{Bound, Client, Cursor, Event, Missed, Order, ReadError, Record, TopicReader, TopicReaderConfig};
-
-use crate::{ExportConfig, ExportError, Part, TableRange};
+use crate::{ExportConfig, ExportError, Part, TableRange, latest::Latest};
 
 const MEMORY_BYTES: usize = 4 << 20;
 const FETCH_BYTES: usize = 1 << 20;
+
+/// Borrows a record, and returns whether it wants the next one now.
+pub(crate) type Visitor<'a> = dyn FnMut(&Record) -> bool + Send + 'a;
 
 /// One step of a scan.
 pub(crate) enum Found {
     Record(Record),
     Missed(Missed),
+    /// A sentence about a gap that lies outside the range of times.
+    Excused(String),
     /// A record without a key, in a scan of latest values.
     Keyless(i64),
-    /// A record that is outside the range of times, outdated, or the tombstone of a latest value.
+    /// Records that were lent, or are outside the range of times, outdated, or the tombstones of latest values.
     Skipped,
 }
 
@@ -36,26 +39,49 @@ pub(crate) fn reading(config: &ExportConfig, range: &TableRange, part: &Part, or
         fetch_bytes: FETCH_BYTES,
         memory_bytes: MEMORY_BYTES,
         keys: config.wanted_keys(),
+        records: config.query.of_topic(&part.topic).wanted_records(range.times_in(&part.topic, &config.query).cloned()),
         ..Default::default()
     }
 }
 
-/// A pass over one part.
-pub(crate) struct Scan {
+/// A reader that leaves out the records with other timestamps. The query selects by the times in payloads.
+pub(crate) struct Pass {
     pub reader: TopicReader,
     timestamps: Option<Range<i64>>,
-    latest: Option<Latest>,
 }
 
-/// The state of a scan that reads backwards and takes the first record of each key.
-struct Latest {
-    /// Digests, so that long keys take no more memory.
-    keys: HashSet<[u64; 2]>,
-    keys_max: usize,
-    /// The offsets of the reader's range without a record so far.
-    unused: u64,
-    /// Reads the records after the range, if that is allowed.
-    later: Option<TopicReaderConfig>,
+impl Pass {
+    pub async fn open(
+        client: &Client,
+        (config, range, part): (&ExportConfig, &TableRange, &Part),
+        reading: TopicReaderConfig,
+    ) -> Result<Self, ReadError> {
+        let timestamps = range.timestamps.clone().filter(|_| !config.query.has_clock(&part.topic));
+        Ok(Self { reader: TopicReader::open(client.clone(), &part.topic, reading).await?, timestamps })
+    }
+
+    /// `visit` gets most records of a forward pass, in place of the result.
+    pub async fn next(&mut self, visit: Option<&mut Visitor<'_>>) -> Result<Option<Found>, ReadError> {
+        let is_outside =
+            |record: &Record| self.timestamps.as_ref().is_some_and(|wanted| !wanted.contains(&record.timestamp_ms));
+        if self.reader.peek() == Next::Unknown {
+            match visit {
+                Some(visit) => self.reader.lend(&mut |record| is_outside(record) || visit(record)).await?,
+                None => self.reader.load().await?,
+            }
+            return Ok(Some(Found::Skipped));
+        }
+        Ok(self.reader.next().await?.map(|event| match event {
+            Event::Record(_, record) if is_outside(&record) => Found::Skipped,
+            Event::Record(_, record) => Found::Record(record),
+            Event::Missed(missed) => Found::Missed(missed),
+        }))
+    }
+}
+
+pub(crate) enum Scan {
+    All(Box<Pass>),
+    Latest(Box<Latest>),
 }
 
 impl Scan {
@@ -65,48 +91,36 @@ impl Scan {
         range: &TableRange,
         part: &Part,
     ) -> Result<Self, ReadError> {
-        let keys_max = config.latest_keys_max;
-        let own = reading(config, range, part, if keys_max.is_some() { Order::NewestFirst } else { Order::Arrival });
-        let later =
-            range.ends_at_latest.then(|| TopicReaderConfig { from: own.to.clone(), to: Bound::Latest, ..own.clone() });
-        let reader = TopicReader::open(client.clone(), &part.topic, own).await?;
-        let latest = keys_max.map(|keys_max| Latest { keys: HashSet::new(), keys_max, unused: part.offsets(), later });
-        Ok(Self { reader, timestamps: range.timestamps.clone(), latest })
+        let terms = (config, range, part);
+        Ok(match config.latest_keys_max {
+            Some(keys_max) => Self::Latest(Box::new(Latest::open(client, terms, keys_max).await?)),
+            None => Self::All(Box::new(Pass::open(client, terms, reading(config, range, part, Order::Arrival)).await?)),
+        })
     }
 
-    pub async fn next(&mut self, client: &Client, part: &Part) -> Result<Option<Found>, ExportError> {
-        let record = match self.reader.next().await? {
-            Some(Event::Record(_, record)) => record,
-            Some(Event::Missed(missed)) => return Ok(Some(Found::Missed(missed))),
-            None => return Ok(Box::pin(self.extend(client, part)).await?.then_some(Found::Skipped)),
+    pub fn reader(&self) -> &TopicReader {
+        match self {
+            Self::All(pass) => &pass.reader,
+            Self::Latest(latest) => &latest.pass.reader,
+        }
+    }
+
+    pub async fn next(
+        &mut self,
+        client: &Client,
+        terms @ (config, range, part): (&ExportConfig, &TableRange, &Part),
+        visit: Option<&mut Visitor<'_>>,
+    ) -> Result<Option<Found>, ExportError> {
+        let found = match self {
+            Self::All(pass) => pass.next(visit).await?,
+            Self::Latest(latest) => latest.next(client, terms).await?,
         };
-        if self.timestamps.as_ref().is_some_and(|wanted| !wanted.contains(&record.timestamp_ms)) {
-            return Ok(Some(Found::Skipped));
+        if let Some(Found::Missed(missed)) = &found
+            && let Some(times) = range.times_in(&part.topic, &config.query)
+            && let Some(note) = Box::pin(config.filter(client).excuse_gap(client, missed, times)).await?
+        {
+            return Ok(Some(Found::Excused(note)));
         }
-        let Some(latest) = &mut self.latest else { return Ok(Some(Found::Record(record))) };
-        latest.unused = latest.unused.saturating_sub(1);
-        let Some(key) = &record.key else { return Ok(Some(Found::Keyless(record.offset))) };
-        let is_latest = latest.keys.insert(digest(key));
-        if latest.keys.len() > latest.keys_max {
-            return Err(ExportError::TooManyKeys(format!("{}-{}", part.topic, part.partition), latest.keys_max));
-        }
-        Ok(Some(if is_latest && record.value.is_some() { Found::Record(record) } else { Found::Skipped }))
+        Ok(found)
     }
-
-    /// Compaction may have removed a key's last record in the range, because a later one has arrived meanwhile. If offsets
-    /// had no record, a scan of latest values therefore goes on with the later records, for the keys that it lacks.
-    async fn extend(&mut self, client: &Client, part: &Part) -> Result<bool, ReadError> {
-        let Some(latest) = self.latest.as_mut().filter(|latest| latest.unused > 0) else { return Ok(false) };
-        let Some(config) = latest.later.take() else { return Ok(false) };
-        self.reader = TopicReader::open(client.clone(), &part.topic, config).await?;
-        Ok(true)
-    }
-}
-
-fn digest(key: &[u8]) -> [u64; 2] {
-    [0_u8, 1].map(|half| {
-        let mut hasher = DefaultHasher::new();
-        (half, key).hash(&mut hasher);
-        hasher.finish()
-    })
 }

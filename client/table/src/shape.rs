@@ -16,6 +16,9 @@ pub struct Shape {
     pub(crate) fields: Vec<(Vec<String>, Kind)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) further: Vec<Further>,
+    /// The name of the column with the time that topics name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<String>,
 }
 
 /// A further column for a field that has changed its type. Readers of several files fail if a column does that.
@@ -30,8 +33,11 @@ pub(crate) struct Further {
 impl Shape {
     /// Returns a sentence for each field that has changed its type since an earlier shape.
     pub fn changes_since(&self, earlier: &Self) -> Vec<String> {
-        let describe = |Further { of, name, .. }: &Further| {
-            format!("the field {of:?} has changed its type, so the new column {name:?} has its values")
+        let describe = |Further { of, name, kind }: &Further| match kind {
+            Kind::Count => format!(
+                "the times in {of:?} have nanoseconds, which Spark refuses, so {name:?} has them as an integer since 1970"
+            ),
+            _ => format!("the field {of:?} has changed its type, so the new column {name:?} has its values"),
         };
         self.further.iter().skip(earlier.further.len()).map(describe).collect()
     }
@@ -40,7 +46,11 @@ impl Shape {
     pub(crate) fn widen(&mut self, (of, first): (&str, Kind), votes: &Votes, taken: &mut crate::columns::Names) {
         let known: Vec<_> =
             self.further.iter().filter(|further| further.of == of).map(|further| further.kind).chain([first]).collect();
-        if let Some(kind) = votes.further_kind(&known).filter(|_| self.further.len() < FIELDS_MAX) {
+        votes.further_kind(&known).into_iter().for_each(|kind| self.add_further(of, kind, taken));
+    }
+
+    pub(crate) fn add_further(&mut self, of: &str, kind: Kind, taken: &mut crate::columns::Names) {
+        if self.further.len() < FIELDS_MAX {
             self.further.push(Further { of: of.to_owned(), name: taken.add(&format!("{of}_{}", kind.suffix())), kind });
         }
     }

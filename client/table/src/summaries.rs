@@ -3,13 +3,14 @@
 //! A pass keeps the first rows that fit into the memory. It notes which blocks of offsets have records for later rows,
 //! and the next pass reads only those. A range that is roughly sorted by time is thus read at most about twice.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use tidemark_client::{Client, MissCause, Position, Record};
-use tidemark_query::{GroupKey, Groups, RecordFilter};
+use tidemark_client::{Bound, Client, MissCause, Position, Record};
+use tidemark_query::{GroupKey, Groups, Outdated, Reading, RecordFilter, note_of_resets};
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
+    earlier::Earlier,
     scan::{Found, Scan},
 };
 
@@ -44,35 +45,88 @@ pub struct Summaries {
     config: ExportConfig,
     range: TableRange,
     filter: RecordFilter,
-    groups: Groups,
-    /// The first row of this pass, unless it is the first pass, and the first that has found no room.
-    from: Option<GroupKey>,
-    to: Option<GroupKey>,
+    rows: Rows,
     block_offsets: i64,
     blocks: BTreeMap<BlockId, Block>,
     /// What the pass may still have to read, with the earliest window last. The first pass reads whole parts.
     unread: Vec<(i64, BlockId)>,
     scan: Option<(usize, Part, Scan)>,
+    /// The search for the readings from which the counters of this pass count, until it has ended.
+    earlier: Option<Box<Earlier>>,
     offsets_read: u64,
+}
+
+/// The rows of one pass.
+struct Rows {
+    groups: Groups,
+    /// The first row of this pass, unless it is the first pass, and the first that has found no room.
+    from: Option<GroupKey>,
+    to: Option<GroupKey>,
+    bytes_max: usize,
+    /// The rows that are wanted, unless all are, and whether their counters need the other rows of their groups.
+    only: Option<(Arc<Outdated>, bool)>,
+    has_readings: bool,
+}
+
+impl Rows {
+    #[inline]
+    fn add(&mut self, reading: Reading<'_, '_>, block: &mut Block) {
+        let (key, start) = (&reading.key, reading.key.start_ms);
+        self.has_readings = true;
+        if self
+            .only
+            .as_ref()
+            .is_some_and(|(only, needs_all)| !only.contains(key) && !(*needs_all && only.has_group(key)))
+        {
+            return;
+        }
+        if self.to.as_ref().is_some_and(|to| key >= to) {
+            block.waiting = Some(block.waiting.map_or(start, |known| known.min(start)));
+        } else if self.from.as_ref().is_none_or(|from| key >= from) {
+            block.taken = block.taken.max(start);
+            self.groups.add(reading);
+            while self.groups.bytes() > self.bytes_max
+                && let Some(last) = self.groups.discard_last()
+            {
+                self.to = Some(last);
+            }
+        }
+    }
 }
 
 impl Summaries {
     /// Prepares the summary that the query of `config` asks for. It reads nothing yet.
     pub fn new(client: Client, config: ExportConfig, range: TableRange) -> Self {
-        let (filter, groups) =
-            (RecordFilter::new(config.query.clone(), config.decoder(&client)), Groups::new(&config.query));
-        let block_offsets = (range.offsets() / BLOCKS_MAX).max(BLOCK_OFFSETS_MIN) as i64;
+        let mut filter = config.filter(&client);
+        filter.select_times(range.payload_times.clone());
+        let groups = Groups::new(&config.query);
+        let bytes_max = config.summary_bytes_max;
         let filled = range.parts.iter().enumerate().filter(|(_, part)| part.start.offset != part.end);
-        let (unread, (from, to, blocks, scan, offsets_read)) =
-            (filled.rev().map(|(index, _)| (i64::MIN, (index, 0))).collect(), Default::default());
-        Self { client, config, range, filter, groups, from, to, block_offsets, blocks, unread, scan, offsets_read }
+        Self {
+            filter,
+            rows: Rows { groups, from: None, to: None, bytes_max, only: None, has_readings: false },
+            block_offsets: (range.offsets() / BLOCKS_MAX).max(BLOCK_OFFSETS_MIN) as i64,
+            blocks: BTreeMap::new(),
+            unread: filled.rev().map(|(index, _)| (i64::MIN, (index, 0))).collect(),
+            scan: None,
+            earlier: Earlier::new(&client, &config, &range),
+            offsets_read: 0,
+            client,
+            config,
+            range,
+        }
+    }
+
+    /// Computes only these rows.
+    pub(crate) fn restrict(&mut self, only: Arc<Outdated>) {
+        self.rows.only = Some((only, self.config.query.has_counters()));
     }
 
     /// Returns how many offsets the first pass has read.
     pub fn offsets_read(&self) -> u64 {
-        let current = self.scan.as_ref().filter(|_| self.from.is_none());
+        let current = self.scan.as_ref().filter(|_| self.rows.from.is_none());
         self.offsets_read
-            + current.map_or(0, |(_, part, scan)| part.offsets().saturating_sub(scan.reader.offsets_left()))
+            + current.map_or(0, |(_, part, scan)| part.offsets().saturating_sub(scan.reader().offsets_left()))
     }
 
     /// Returns the summarised records that are older than the start of the range.
@@ -88,7 +142,7 @@ impl Summaries {
         if self.scan.is_some() {
             self.read(report).await?;
         } else if let Some((_, id)) =
-            self.unread.pop_if(|(start, _)| self.to.as_ref().is_none_or(|to| *start <= to.start_ms))
+            self.unread.pop_if(|(start, _)| self.rows.to.as_ref().is_none_or(|to| *start <= to.start_ms))
         {
             let mut part = self.range.parts[id.0].clone();
             if self.blocks.remove(&id).is_some() {
@@ -98,14 +152,39 @@ impl Summaries {
             }
             let scan = Scan::open(&self.client, &self.config, &self.range, &part).await?;
             self.scan = Some((id.0, part, scan));
-        } else if let Some(row) = self.groups.take_first(&self.config.query) {
-            return Ok(SummaryStep::Row(row));
-        } else if let Some(to) = self.to.take() {
+        } else if let Some(earlier) = &mut self.earlier {
+            if !Box::pin(earlier.step(&self.client, &self.config, &self.range, &mut self.rows.groups)).await? {
+                self.earlier = None;
+            }
+        } else if let Some(key) = self.rows.groups.first_key() {
+            let is_wanted = self.rows.only.as_ref().is_none_or(|(only, _)| only.contains(key));
+            let row = self.rows.groups.take_first(&self.config.query).filter(|_| is_wanted);
+            self.rows.groups.limit_counters(self.config.summary_bytes_max / 2);
+            return Ok(row.map_or(SummaryStep::Read, SummaryStep::Row));
+        } else if let Some(to) = self.rows.to.take() {
             self.begin_pass(to);
         } else {
+            self.add_remarks(report).await;
             return Ok(SummaryStep::End);
         }
         Ok(SummaryStep::Read)
+    }
+
+    async fn add_remarks(&mut self, report: &mut Report) {
+        let [resets, beginnings] = self.rows.groups.resets_and_beginnings();
+        if resets > 0 {
+            report.remark(note_of_resets(resets));
+        }
+        if beginnings > 0 && matches!(self.range.bounds.from, Bound::Timestamp(_)) {
+            let counters =
+                if beginnings == 1 { "1 counter has".to_owned() } else { format!("{beginnings} counters have") };
+            report.remark(format!(
+                "{counters} no reading in the weeks before the range, so INCREASE begins at the first in it"
+            ));
+        }
+        if !self.rows.has_readings && self.rows.only.is_none() {
+            report.remarks.extend(self.range.explain_empty(&self.client, &self.filter).await);
+        }
     }
 
     fn begin_pass(&mut self, from: GroupKey) {
@@ -116,48 +195,92 @@ impl Summaries {
         }
         self.unread = self.blocks.iter().filter_map(|(id, block)| Some((block.waiting?, *id))).collect();
         self.unread.sort_unstable_by(|one, other| other.cmp(one));
-        self.from = Some(from);
+        self.rows.from = Some(from);
+        self.rows.bytes_max =
+            self.config.summary_bytes_max - self.rows.groups.limit_counters(self.config.summary_bytes_max / 2);
+        self.earlier = Earlier::new(&self.client, &self.config, &self.range);
     }
 
     async fn read(&mut self, report: &mut Report) -> Result<(), ExportError> {
-        let (is_first, Some((index, part, scan))) = (self.from.is_none(), &mut self.scan) else { return Ok(()) };
-        let record = match scan.next(&self.client, part).await? {
-            Some(Found::Record(record)) => record,
+        let Self { client, config, range, filter, rows, block_offsets, blocks, .. } = self;
+        let Some((index, part, scan)) = &mut self.scan else { return Ok(()) };
+        let is_first = rows.from.is_none();
+        let lends = filter.decoder().is_none();
+        let mut older = std::mem::take(&mut range.older);
+        let checks_age = is_first && !config.query.has_clock(&part.topic);
+        let mut adder = Adder {
+            rows,
+            blocks,
+            block_offsets: *block_offsets,
+            part: (*index, part),
+            block: None,
+            older: checks_age.then_some(&mut older),
+        };
+        let mut visit = |record: &Record| {
+            filter.summarize_decoded((&part.topic, part.partition), record, adder.of(record));
+            true
+        };
+        let mut found = scan.next(client, (config, range, part), if lends { Some(&mut visit) } else { None }).await;
+        if let Ok(Some(Found::Record(record))) = &mut found
+            && let Err(error) = filter.summarize(&part.topic, part.partition, record.clone(), adder.of(record)).await
+        {
+            found = Err(error.into());
+        }
+        adder.file_block();
+        range.older = older;
+        match found? {
             Some(Found::Missed(missed)) if is_first || missed.cause != MissCause::Gap => {
-                return report.miss(missed, self.config.allows_missed);
+                report.miss(missed, config.allows_missed)?
             }
-            Some(_) => return Ok(()),
+            Some(Found::Excused(note)) if is_first => report.remark(note),
+            Some(_) => {}
             None => {
                 if is_first {
                     self.offsets_read += part.offsets();
-                    report.take_counts(&self.filter);
+                    report.take_counts(filter);
                 }
                 self.scan = None;
-                return Ok(());
             }
-        };
-        let block = self
-            .blocks
-            .entry((*index, record.offset / self.block_offsets))
-            .or_insert(Block { waiting: None, taken: i64::MIN });
-        let mut unchecked = is_first.then_some((record.offset, record.timestamp_ms));
-        let summarized = self.filter.summarize(&part.topic, part.partition, record, |reading| {
-            if let Some((offset, timestamp_ms)) = unchecked.take() {
-                self.range.older.check((&part.topic, part.partition, offset), timestamp_ms);
+        }
+        Ok(())
+    }
+}
+
+/// Adds the records of one step, most of which share their block.
+struct Adder<'a> {
+    rows: &'a mut Rows,
+    blocks: &'a mut BTreeMap<BlockId, Block>,
+    block_offsets: i64,
+    part: (usize, &'a Part),
+    /// The first offset of the last record's block, and that block, which is not in the map meanwhile.
+    block: Option<(i64, Block)>,
+    older: Option<&'a mut OlderRecords>,
+}
+
+impl Adder<'_> {
+    /// Returns what takes the readings of a record.
+    #[inline]
+    fn of(&mut self, record: &Record) -> impl FnMut(Reading<'_, '_>) {
+        let (offset, timestamp_ms) = (record.offset, record.timestamp_ms);
+        if self.block.as_ref().is_none_or(|(start, _)| !(*start..start + self.block_offsets).contains(&offset)) {
+            self.file_block();
+            let number = offset / self.block_offsets;
+            let known = self.blocks.remove(&(self.part.0, number));
+            self.block = Some((number * self.block_offsets, known.unwrap_or(Block { waiting: None, taken: i64::MIN })));
+        }
+        let mut older = self.older.as_deref_mut();
+        let (part, rows, block) = (self.part.1, &mut *self.rows, &mut self.block);
+        move |reading| {
+            if let Some(older) = older.take() {
+                older.check((&part.topic, part.partition, offset), timestamp_ms);
             }
-            let start = reading.key.start_ms;
-            if self.to.as_ref().is_some_and(|to| reading.key >= *to) {
-                block.waiting = Some(block.waiting.map_or(start, |known| known.min(start)));
-            } else if self.from.as_ref().is_none_or(|from| reading.key >= *from) {
-                block.taken = block.taken.max(start);
-                self.groups.add(reading);
-                while self.groups.bytes() > self.config.summary_bytes_max
-                    && let Some(last) = self.groups.discard_last()
-                {
-                    self.to = Some(last);
-                }
+            if let Some((_, block)) = block {
+                rows.add(reading, block);
             }
-        });
-        Ok(summarized.await?)
+        }
+    }
+
+    fn file_block(&mut self) {
+        self.blocks.extend(self.block.take().map(|(start, block)| ((self.part.0, start / self.block_offsets), block)));
     }
 }

@@ -1,17 +1,18 @@
 //! Writes rows as CSV or as lines of JSON.
 
-use tidemark_query::{Value, json};
+use jiff::tz::TimeZone;
+use tidemark_query::{Value, json, time};
 
 use crate::columns::Column;
 
 /// Writes the first line of CSV.
 pub(crate) fn csv_header(out: &mut Vec<u8>, columns: &[Column], is_exact: bool) {
     let names: Vec<_> = columns.iter().map(|column| Value::Text(column.name.as_str().into())).collect();
-    csv_row(out, &names, is_exact);
+    csv_row(out, &names, is_exact, None);
 }
 
 /// Writes a line of CSV, in which null is an empty cell and empty text is `""`. Returns whether text got an apostrophe.
-pub(crate) fn csv_row(out: &mut Vec<u8>, cells: &[Value<'_>], is_exact: bool) -> bool {
+pub(crate) fn csv_row(out: &mut Vec<u8>, cells: &[Value<'_>], is_exact: bool, zone: Option<&TimeZone>) -> bool {
     let mut is_changed = false;
     for (index, cell) in cells.iter().enumerate() {
         out.extend((index > 0).then_some(b','));
@@ -30,12 +31,19 @@ pub(crate) fn csv_row(out: &mut Vec<u8>, cells: &[Value<'_>], is_exact: bool) ->
                 out.extend(quote);
                 is_changed |= is_marked;
             }
-            Value::Time(time) => Value::write_time(out, *time),
+            Value::Time(time) => write_time(out, *time, zone),
             other => other.write_json(out),
         }
     }
     out.push(b'\n');
     is_changed
+}
+
+fn write_time(out: &mut Vec<u8>, time: jiff::Timestamp, zone: Option<&TimeZone>) {
+    match zone {
+        Some(zone) => time::write_local(out, time, zone),
+        None => Value::write_time(out, time),
+    }
 }
 
 /// Text that is only a number with a sign is harmless.
@@ -58,10 +66,16 @@ pub(crate) fn json_names(columns: &[Column]) -> Vec<Vec<u8>> {
 }
 
 /// Writes every column, so that a reader finds all of them in the first line.
-pub(crate) fn json_row(out: &mut Vec<u8>, names: &[Vec<u8>], cells: &[Value<'_>]) {
+pub(crate) fn json_row(out: &mut Vec<u8>, names: &[Vec<u8>], cells: &[Value<'_>], zone: Option<&TimeZone>) {
     for (name, cell) in names.iter().zip(cells) {
         out.extend_from_slice(name);
-        cell.write_json(out);
+        if let Value::Time(time) = cell {
+            out.push(b'"');
+            write_time(out, *time, zone);
+            out.push(b'"');
+        } else {
+            cell.write_json(out);
+        }
     }
     out.extend_from_slice(b"}\n");
 }
@@ -76,7 +90,7 @@ mod tests {
         let cells = [&texts[..], &[Value::Digits("-1.50e1"), Value::Null]].concat();
         let line = |is_exact| {
             let mut out = Vec::new();
-            (csv_row(&mut out, &cells, is_exact), String::from_utf8(out).unwrap())
+            (csv_row(&mut out, &cells, is_exact, None), String::from_utf8(out).unwrap())
         };
         assert_eq!(
             line(false),

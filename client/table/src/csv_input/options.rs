@@ -1,6 +1,7 @@
 //! What the user says about a file, and the errors that ask for more.
 
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::TimeZone;
+use tidemark_query::time::zone;
 
 /// What is known of a file. Whatever is left out is found from its first rows.
 #[derive(Debug, Clone)]
@@ -116,7 +117,7 @@ impl CsvOptions {
             "time_format" => self.time_format = text,
             "time_zone" => {
                 self.time_zone = Some(
-                    zone(value).ok_or_else(|| wrong("an offset such as +01:00, or a zone in /usr/share/zoneinfo"))?,
+                    zone(value).ok_or_else(|| wrong("an offset such as +01:00, or a zone such as Europe/Berlin"))?,
                 )
             }
             "missing" => self.missing = value.split_whitespace().map(str::to_owned).collect(),
@@ -171,8 +172,4 @@ fn character(text: &str) -> Option<u8> {
 
 pub(super) fn name_of(character: u8) -> &'static str {
     NAMES.into_iter().find(|(_, byte)| *byte == character).map_or("", |(name, _)| name)
-}
-
-pub(super) fn zone(text: &str) -> Option<TimeZone> {
-    tidemark_query::time::offset(text).map(Offset::to_time_zone).or_else(|| TimeZone::get(text).ok())
 }

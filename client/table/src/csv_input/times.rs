@@ -6,9 +6,9 @@ use jiff::{
     civil,
     tz::{AmbiguousOffset, TimeZone},
 };
-use tidemark_query::time::{Unit, Written};
+use tidemark_query::time::{Unit, Written, zone};
 
-use super::{CsvError, CsvOptions, options::zone};
+use super::{CsvError, CsvOptions};
 
 /// The spellings that only a sample can tell apart, in pairs.
 const DATES: [&str; 4] = ["%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y"];

@@ -33,7 +33,8 @@ async fn is_intact(
     progress: Progress<'_>,
 ) -> Result<bool, StoreError> {
     let name = slice.name(id, index);
-    let footer = StoredFooter::decode(&store.get(&name, Some(slice.bytes.into()..slice.object_bytes())).await?);
+    let rest = store.get(&name, Some(slice.bytes.into()..slice.object_bytes())).await?;
+    let footer = StoredFooter::decode(&rest).filter(|footer| footer.index.iter().all(|index| index.has_keys_in(&rest)));
     let Some(footer) = footer.filter(|footer| footer.describes(id, index, slice)) else { return Ok(false) };
     for chunk in &footer.chunks {
         let batches = store.get(&name, Some(chunk.bytes.start.into()..chunk.bytes.end.into())).await?;

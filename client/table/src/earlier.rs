@@ -1,0 +1,97 @@
+//! Looks before a range for the readings from which `INCREASE` counts, so that a day has the same increase in every range.
+//! It goes back in growing steps, until each counter has a reading.
+
+use tidemark_client::{Bound, Client, TopicReaderConfig};
+use tidemark_query::{Groups, RecordFilter};
+
+use crate::{
+    ExportConfig, ExportError, Part, TableRange,
+    scan::{Found, Scan},
+};
+
+const FIRST_STEP_MS: i64 = 3_600_000;
+const GROWTH: i64 = 6;
+/// The search ends this far before the range, or two windows if that is more.
+const REACH_MS: i64 = 35 * 86_400_000;
+
+pub(crate) struct Earlier {
+    filter: RecordFilter,
+    /// The times from `searched_ms` on have been read, and those before `limit_ms` will not be.
+    searched_ms: i64,
+    limit_ms: i64,
+    step_ms: i64,
+    /// What the current step still has to read.
+    range: Option<TableRange>,
+    scan: Option<(Part, Scan)>,
+}
+
+impl Earlier {
+    /// Returns `None` unless the summary has counters, and its range begins at a time.
+    pub fn new(client: &Client, config: &ExportConfig, range: &TableRange) -> Option<Box<Self>> {
+        let (Bound::Timestamp(from_ms), true) = (&range.bounds.from, config.query.has_counters()) else { return None };
+        let reach_ms = REACH_MS.max(2 * config.query.window().unwrap_or_default().as_millis() as i64);
+        let limit_ms = from_ms.saturating_sub(reach_ms);
+        let filter = config.filter(client);
+        Some(Box::new(Self {
+            filter,
+            searched_ms: *from_ms,
+            limit_ms,
+            step_ms: FIRST_STEP_MS,
+            range: None,
+            scan: None,
+        }))
+    }
+
+    /// Returns false when the search has ended.
+    pub async fn step(
+        &mut self,
+        client: &Client,
+        config: &ExportConfig,
+        of: &TableRange,
+        groups: &mut Groups,
+    ) -> Result<bool, ExportError> {
+        let Some(range) = &mut self.range else { return self.go_back(client, config, of, groups).await };
+        let Some((part, scan)) = &mut self.scan else {
+            match range.parts.pop() {
+                Some(part) if part.offsets() == 0 => {}
+                Some(part) => self.scan = Some((part.clone(), Scan::open(client, config, range, &part).await?)),
+                None => self.range = None,
+            }
+            return Ok(true);
+        };
+        match scan.next(client, (config, range, part), None).await? {
+            Some(Found::Record(record)) => {
+                self.filter
+                    .summarize(&part.topic, part.partition, record, |reading| groups.add_earlier(&reading))
+                    .await?;
+            }
+            // A counter goes on while its readings are lost.
+            Some(_) => {}
+            None => self.scan = None,
+        }
+        Ok(true)
+    }
+
+    async fn go_back(
+        &mut self,
+        client: &Client,
+        config: &ExportConfig,
+        of: &TableRange,
+        groups: &mut Groups,
+    ) -> Result<bool, ExportError> {
+        if self.searched_ms <= self.limit_ms || !groups.seek_earlier() {
+            return Ok(false);
+        }
+        let from_ms = self.searched_ms.saturating_sub(self.step_ms).max(self.limit_ms);
+        let bounds = TopicReaderConfig {
+            from: Bound::Timestamp(from_ms),
+            to: Bound::Timestamp(self.searched_ms),
+            ..of.bounds.clone()
+        };
+        self.filter.select_times(Some(from_ms..self.searched_ms));
+        self.range = Some(TableRange::resolve_for(client, &of.topics(), &bounds, &config.query).await?);
+        self.searched_ms = from_ms;
+        self.step_ms *= GROWTH;
+        Ok(true)
+    }
+}
