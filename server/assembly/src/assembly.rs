@@ -78,6 +78,8 @@ pub async fn assemble(
     mosquitto::report(&file);
     (config.api.loggers, config.when_recovered) = (settings.loggers.clone(), settings.when_recovered.unwrap_or(|| ()));
     config.controller.check_setting = crate::mqtt_rules::check_setting;
+    config.controller.open_clock = tidemark_query::open_clock;
+    config.partitions.open_clock = tidemark_query::open_clock;
     let (mut bridge, login_required) = settings.bridge(config.net.request_bytes_max)?;
     // The temporary directory may be in memory, or missing in a container.
     bridge.spool_directory = Some(config.storage.dir.clone());

@@ -95,6 +95,7 @@ fn broker_over(
     let storage = Storage::open(disk, &config_of_storage, &random).unwrap();
     let broker_defaults = BrokerDefaults::default();
     let partitions = PartitionsConfig {
+        open_clock: |_| Ok(None),
         node_id,
         retention_check_interval_ms: 300_000,
         producer_id_expiration_ms: 86_400_000,
@@ -107,6 +108,7 @@ fn broker_over(
     partitions.start(&Image::default(), &|_| false).unwrap();
     let config_of_controller = ControllerConfig {
         check_setting: |_, _| Ok(()),
+        open_clock: |_| Ok(None),
         ordered_topic: None,
         node_id,
         default_partitions: 2,

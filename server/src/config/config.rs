@@ -128,6 +128,7 @@ impl Config {
             rack: settings.first(&["broker.rack"]).map(str::to_owned),
             storage,
             partitions: PartitionsConfig {
+                open_clock: |_| Ok(None),
                 node_id,
                 retention_check_interval_ms: settings.value("log.retention.check.interval.ms")?,
                 metadata_segment_bytes: metadata_snapshot_bytes / SEGMENTS_PER_SNAPSHOT,
@@ -138,6 +139,7 @@ impl Config {
             },
             controller: ControllerConfig {
                 check_setting: |_, _| Ok(()),
+                open_clock: |_| Ok(None),
                 ordered_topic: None,
                 node_id,
                 default_partitions: settings.value("num.partitions")?,

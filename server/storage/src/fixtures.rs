@@ -23,6 +23,7 @@ pub fn fresh() -> SimDisk {
 
 pub fn partitions_config(node_id: i32, retention_check_interval_ms: u64) -> PartitionsConfig {
     PartitionsConfig {
+        open_clock: |_| Ok(None),
         node_id,
         retention_check_interval_ms,
         producer_id_expiration_ms: 1000,

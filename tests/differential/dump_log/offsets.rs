@@ -27,6 +27,7 @@ fn open(dir: &Path) -> (Arc<Storage>, Arc<GroupCoordinator>, watch::Sender<bool>
     let config = StorageConfig { reserve_bytes: 0, ..StorageConfig::new(dir.to_owned(), 1) };
     let storage = Storage::open(Arc::new(RealDisk), &config, &random).unwrap();
     let config = PartitionsConfig {
+        open_clock: |_| Ok(None),
         node_id: 1,
         retention_check_interval_ms: 1000,
         producer_id_expiration_ms: 1000,

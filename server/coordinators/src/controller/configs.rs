@@ -299,6 +299,7 @@ impl Controller {
                 check_together(&after).map_err(InvalidConfig)?;
                 check_settings(&self.image.load(), name, &after)?;
                 self.check_tiering(&image, name, &own, &after)?;
+                self.check_payloads(&image, &own, &after)?;
             }
             Resource::Owner(ConfigOwner::Group(_)) => {
                 check_group_together(&after, &self.config.broker_defaults).map_err(InvalidConfig)?;

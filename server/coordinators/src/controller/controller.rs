@@ -40,6 +40,9 @@ pub struct ControllerConfig {
     pub node_id: i32,
     /// Checks a key and a value of a broker setting that a part outside the broker applies at run time.
     pub check_setting: fn(&str, &str) -> Result<(), String>,
+    /// Checks what a topic says about its payloads.
+    #[doc(hidden)]
+    pub open_clock: tidemark_wire::payload::OpenClock,
     /// `num.partitions`.
     pub default_partitions: i32,
     /// A topic that gets one partition instead, because all its records must keep their order.

@@ -46,6 +46,12 @@ pub(super) fn newest(level_max: i16) -> impl Iterator<Item = MetadataRecord> {
     levels.map(|(name, level)| MetadataRecord::FeatureLevel { name: name.to_owned(), level })
 }
 
+/// Checks that the cluster's level allows the first version of a format.
+pub(super) fn require(image: &Image, format: crate::metadata::Format) -> Result<(), ControllerError> {
+    let needed = format.first_level(0).unwrap_or(i16::MAX);
+    if needed > image.level() { Err(ControllerError::LevelTooLow { needed, level: image.level() }) } else { Ok(()) }
+}
+
 /// Checks that the cluster's level allows each record. A level that a record sets counts for those after it.
 pub(super) fn check_level(image: &Image, records: &[MetadataRecord]) -> Result<(), ControllerError> {
     let mut level = image.level();

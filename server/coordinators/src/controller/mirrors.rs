@@ -172,9 +172,13 @@ impl Controller {
         claim: &MirrorClaim,
     ) -> Result<(MirroredTopic, Vec<MetadataRecord>), ControllerError> {
         let (mut configs, mut configs_left_out) = (Vec::new(), Vec::new());
+        let all = claim.configs.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+        let refuses_payloads = self.check_payloads(image, &Default::default(), &all).is_err();
         for (key, value) in &claim.configs {
             configs.push((key.clone(), Some(value.clone())));
-            if check_topic_configs(&configs).is_err() {
+            if check_topic_configs(&configs).is_err()
+                || refuses_payloads && tidemark_wire::payload::KEYS.contains(&key.as_str())
+            {
                 configs.pop();
                 configs_left_out.push(key.clone());
             }

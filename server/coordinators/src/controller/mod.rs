@@ -29,6 +29,7 @@ mod message;
 mod mirrored_offsets;
 mod mirrors;
 mod namespaces;
+mod payloads;
 mod peers;
 mod placement;
 mod producer_ids;

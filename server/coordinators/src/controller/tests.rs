@@ -52,6 +52,7 @@ impl ImageListener for Memory {
 pub(super) fn config(node_id: i32) -> ControllerConfig {
     ControllerConfig {
         check_setting: |_, _| Ok(()),
+        open_clock: |_| Ok(None),
         ordered_topic: None,
         node_id,
         default_partitions: 3,

@@ -158,6 +158,7 @@ impl Controller {
         let configs = check_topic_configs(&topic.configs)?;
         check_settings(image, name, &configs)?;
         self.check_tiering(image, name, &Default::default(), &configs)?;
+        self.check_payloads(image, &Default::default(), &configs)?;
         let topic_id = self.random.uuid();
         let mut records = vec![MetadataRecord::CreateTopic { topic_id, name: name.clone() }];
         let replication_factor = assignments.first().map_or(0, |replicas| replicas.len() as i16);

@@ -57,8 +57,9 @@ impl Tiering {
         let name = named.name(topic_id, index);
         let last = |bytes: u64| self.store.get(&name, Some(size.saturating_sub(bytes)..size));
         let footer_bytes = FieldReader::new(&last(TRAILER_BYTES).await?).uint().unwrap_or(0);
-        let row = Footer::decode(&last(footer_bytes.into()).await?)
-            .map(|footer| footer.complete(Slice { footer_bytes, ..named }));
+        let row = Footer::decode(&last(footer_bytes.into()).await?).map(|footer| {
+            footer.complete(Slice { footer_bytes: footer_bytes.saturating_add(footer.keys_bytes()), ..named })
+        });
         let is_whole = |row: &Slice| row.object_bytes() == size && row.file_name() == named.file_name();
         row.filter(is_whole).ok_or_else(|| TieringError::Other(format!("{}/{name} is damaged", self.store.url())))
     }

@@ -108,7 +108,13 @@ impl Tiering {
         let generations = self.confirm().await?;
         // With this as the present time, the footer gets the times that it had.
         let then_ms = if row.max_timestamp < 0 { row.retention_from_ms } else { row.stamped_ms };
-        let (mut slice, object) = self.build_slice(partition, Slice { start, ..row }, then_ms).await?;
+        let build = |has_index| self.build_slice(partition, Slice { start, ..row }, (then_ms, has_index));
+        let (mut slice, mut object) = build(self.may_index()).await?;
+        if self.may_index() && slice.footer_bytes > row.footer_bytes && start == row.start {
+            // The slice is from a lower level.
+            drop(object);
+            (slice, object) = build(false).await?;
+        }
         if slice != row || !generations.owned().any(|owned| owned == row.generation) {
             slice = Slice { generation: generations.current, nonce: self.random.u64() as u32, ..slice };
             let record = DamagedSlice { substitute: Some(slice), ..damaged.clone() }

@@ -12,7 +12,7 @@ use super::{
     tiering::{Result, Tiering},
 };
 use crate::{
-    log::{Log, ManifestChange, keys::whole_batches},
+    log::{Log, ManifestChange, search::whole_batches},
     os::cached::when_cached,
     partition::Partition,
 };

@@ -8,7 +8,7 @@ use super::{
     Tiering,
     tiering::{Result, TieringError},
 };
-use crate::{log::ManifestChange, partition::Partition};
+use crate::{log::ManifestChange, metadata::Format, partition::Partition};
 
 impl Tiering {
     /// Uploads at most `bytes`, and at least one batch. A failure after the PUT leaves an object for the next sweep.
@@ -30,18 +30,27 @@ impl Tiering {
             nonce: self.random.u64() as u32,
             ..Slice::default()
         };
-        let (slice, object) = self.build_slice(partition, row, self.clock.wall_ms()).await?;
+        let (slice, object) = self.build_slice(partition, row, (self.clock.wall_ms(), self.may_index())).await?;
         self.put_slice(partition, &slice, object).await?;
         let change = ManifestChange::Add { after, slices: vec![slice], are_restored: false };
         Ok(partition.change_manifest(change, leader_epoch).await?)
     }
 
+    pub(super) fn may_index(&self) -> bool {
+        self.controller.image().allows(Format::Indexes, 0)
+    }
+
     /// Reads a slice from the disk, within the offsets and the size of `row`. Returns its row and its object.
-    pub(super) async fn build_slice(&self, partition: &Partition, row: Slice, now_ms: i64) -> Result<(Slice, Vec<u8>)> {
-        let read = partition.read_slice(row.start..row.end, row.bytes, now_ms, &self.jobs).await?;
+    pub(super) async fn build_slice(
+        &self,
+        partition: &Partition,
+        row: Slice,
+        now_and_index: (i64, bool),
+    ) -> Result<(Slice, Vec<u8>)> {
+        let read = partition.read_slice(row.start..row.end, row.bytes, now_and_index, &self.jobs).await?;
         let (mut object, footer) = read.ok_or(TieringError::Changing)?;
         let encoded = footer.encode();
-        let slice = footer.complete(Slice { footer_bytes: encoded.len() as u32, ..row });
+        let slice = footer.complete(Slice { footer_bytes: footer.keys_bytes() + encoded.len() as u32, ..row });
         object.reserve_exact(encoded.len());
         object.extend(encoded);
         Ok((slice, object))

@@ -11,7 +11,10 @@ use kafka_protocol::{
     },
     protocol::StrBytes,
 };
-use tidemark_wire::shape::{Kind, Shape, field};
+use tidemark_wire::{
+    payload,
+    shape::{Kind, Shape, field},
+};
 
 use crate::{
     api::{
@@ -23,7 +26,7 @@ use crate::{
         topic::text,
     },
     controller::{ControllerError, Resource},
-    metadata::{Image, Operation, check_topic_name, topic_config::parsed_text},
+    metadata::{Image, Operation, ResourceType, check_topic_name, topic_config::parsed_text},
 };
 
 pub(in crate::api) static REQUEST: Shape = Shape {
@@ -89,10 +92,16 @@ fn described(
     show: Details,
     entries: &TopicEntries,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
-    resource::authorize(context, Operation::DescribeConfigs, requested.resource_type, &requested.resource_name)?;
-    let controller = &context.broker.controller;
     // Both a null and an empty list select all keys.
     let keys = requested.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
+    // Whoever may read the records must get the same answers about them as everybody else.
+    let is_for_reader = requested.resource_type == resource::TOPIC
+        && keys.is_some_and(|keys| keys.iter().all(|key| payload::KEYS.contains(&key.as_str())))
+        && context.may(Operation::Read, ResourceType::Topic, &requested.resource_name);
+    if !is_for_reader {
+        resource::authorize(context, Operation::DescribeConfigs, requested.resource_type, &requested.resource_name)?;
+    }
+    let controller = &context.broker.controller;
     let wanted = |entry: &ConfigEntry<'_>| keys.is_none_or(|keys| keys.iter().any(|key| **key == *entry.name));
     let shown = |entry: ConfigEntry<'_>| result(entry, show);
     if requested.resource_type == BROKER_LOGGER {

@@ -63,7 +63,7 @@ pub struct Log {
     pub(super) durable_start: Option<i64>,
     /// The highest log start offset that recovery has restored.
     pub(super) restored_start: i64,
-    pub(super) keys: OnceLock<Arc<super::keys::KeyIndex>>,
+    pub(super) indexes: OnceLock<Arc<super::search::Indexes>>,
     pub(super) tiered: Option<Box<super::tiered::Tiered>>,
 }
 
@@ -168,7 +168,7 @@ impl Log {
             kept_from: i64::MAX,
             durable_start: None,
             restored_start: 0,
-            keys: OnceLock::new(),
+            indexes: OnceLock::new(),
             tiered: None,
         }
     }

@@ -8,6 +8,8 @@
 //!   00000000000000000000.txnindex   aborted transactions whose marker lies in the segment; created on demand
 //!   00000000000000000000.snapshot   producer state at a segment's start, or at a checkpoint
 //!   START-END-EPOCH-MERGES.keys     the batches of each key in a range of offsets; created on demand
+//!   START-END-EPOCH-MERGES-CLOCK.times, .latest
+//!                                   the times of its batches, and the latest record of each key; created on demand
 //!   leader-epoch-checkpoint         (epoch, first offset)
 //!   partition.metadata              topic id
 //!   remote.manifest                 the slices of a tiered topic in the store; created on demand
@@ -34,7 +36,6 @@ mod frame;
 mod header_check;
 mod index;
 #[doc(hidden)]
-pub mod keys;
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod log;
@@ -47,6 +48,7 @@ mod retention;
 mod scan;
 mod scrub;
 mod sealed;
+pub mod search;
 mod segment;
 mod surplus;
 mod tail;

@@ -125,7 +125,7 @@ impl Log {
         bases.iter().try_for_each(|base_offset| log.check_owner(*base_offset))?;
         let entries = at(dir, log.disk.read_dir(dir))?;
         log.list_snapshots(&entries);
-        log.list_key_files(&entries);
+        log.list_index_files(&entries);
         log.drop_swaps(&entries)?;
         log.read_manifest()?;
         for base_offset in bases {
@@ -219,7 +219,7 @@ impl Log {
             return Err(self.damaged("the directory contains no segment"));
         }
         self.list_snapshots(&entries);
-        self.list_key_files(&entries);
+        self.list_index_files(&entries);
         Ok(())
     }
 

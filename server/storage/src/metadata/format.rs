@@ -55,6 +55,13 @@ pub enum Format {
     /// rows about rollouts, versions, secrets and certificates.
     #[doc(hidden)]
     Ownership,
+    /// The versions of the indexes of times and of latest records, of the index in a slice, and of the topic settings
+    /// `tidemark.payload*`.
+    #[doc(hidden)]
+    Indexes,
+    /// The versions of routes with a pattern, corrected rows, a time zone, or a time at which their summary begins.
+    #[doc(hidden)]
+    RouteQuery,
 }
 
 /// The kinds, their versions, and the first level.
@@ -100,6 +107,8 @@ static OTHERS: &[(Format, RangeInclusive<u8>, i16)] = &[
     (Format::StreamsGroup, 0..=0, 2),
     (Format::SetAside, 0..=0, 3),
     (Format::Ownership, 0..=0, 3),
+    (Format::Indexes, 0..=0, 3),
+    (Format::RouteQuery, 0..=0, 3),
 ];
 
 impl Format {

@@ -1,6 +1,9 @@
 //! A route, which copies the matching records of one topic into another. The program that assembles the process runs it.
 
-use tidemark_wire::own_topics::ROUTE_STATE;
+use tidemark_wire::{
+    own_topics::{ROUTE_STATE, is_reserved},
+    topic_pattern,
+};
 use uuid::Uuid;
 
 use super::{FieldReader, FieldWriter};
@@ -14,7 +17,7 @@ pub type RouteTopic = (String, Uuid);
 /// The definition of a route. It never changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Route {
-    /// The topic that is read.
+    /// The topic that is read, or a pattern with a nil id.
     pub source: RouteTopic,
     /// The topic that is written.
     pub target: RouteTopic,
@@ -39,6 +42,17 @@ pub struct Route {
 }
 
 impl Route {
+    #[doc(hidden)]
+    pub fn has_pattern(&self) -> bool {
+        topic_pattern::is_pattern(&self.source.0)
+    }
+
+    /// Whether its source is a topic, or a pattern that matches it.
+    #[doc(hidden)]
+    pub fn reads(&self, topic: &str) -> bool {
+        topic_pattern::matches(&self.source.0, topic) && !is_reserved(topic)
+    }
+
     /// Returns the topic with the schemas, without the context that may follow its name.
     #[doc(hidden)]
     pub fn topic_with_schemas(&self) -> Option<&str> {

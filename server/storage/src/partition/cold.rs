@@ -10,6 +10,9 @@ use crate::{
     remote::{CHUNKS_AHEAD, SliceCache, SliceRef, Unavailable},
 };
 
+/// A search downloads the indexes of this many slices at once.
+const INDEXES_AHEAD: usize = 16;
+
 impl From<Unavailable> for FetchError {
     fn from(cause: Unavailable) -> Self {
         Self::Storage(cause.retry_or_explain())
@@ -26,6 +29,8 @@ impl From<Unavailable> for OffsetError {
 fn cold_slices(log: &Log, offset: i64) -> impl Iterator<Item = &Slice> {
     log.manifest().above(offset).iter().take_while(move |slice| slice.start.max(offset) < log.local_start_offset())
 }
+
+type ColdSlices<'a> = (&'a Arc<SliceCache>, Vec<SliceRef>);
 
 impl Partition {
     /// Returns the first offset that this broker serves from its disk.
@@ -51,8 +56,22 @@ impl Partition {
         SliceRef { restored_epoch, ..SliceRef::new(log.identity(), *slice) }
     }
 
+    /// Returns the slice with an offset that is only in the store, and some of those after it.
+    pub(super) fn slices_from(&self, offset: i64) -> Result<Option<ColdSlices<'_>>, FetchError> {
+        let slices: Vec<_> = self.replica.with_log(|log| {
+            cold_slices(log, offset).take(INDEXES_AHEAD).map(|slice| self.slice_ref(log, slice, offset)).collect()
+        })?;
+        let has_offset = slices.first().is_some_and(|first| first.slice.start <= offset);
+        Ok(self.cache.get().filter(|_| has_offset).map(|cache| (cache, slices)))
+    }
+
     /// Adds the records to a result, or the reason for their absence.
-    pub(super) fn fetch_cold(&self, params: &FetchParams, mut result: FetchResult) -> Result<FetchResult, FetchError> {
+    pub(super) fn fetch_cold(
+        &self,
+        params: &FetchParams,
+        ahead_until: i64,
+        mut result: FetchResult,
+    ) -> Result<FetchResult, FetchError> {
         let slices: Vec<_> = self.replica.with_log(|log| {
             cold_slices(log, params.offset)
                 .take(2 + CHUNKS_AHEAD)
@@ -61,8 +80,9 @@ impl Partition {
         })?;
         let end = if params.read_committed { result.last_stable_offset } else { result.high_watermark };
         result.aborted = params.read_committed.then(Vec::new);
-        let read =
-            self.cache().and_then(|cache| cache.read(&slices, params.offset..end, params.max_bytes, params.min_one));
+        let read = self
+            .cache()
+            .and_then(|cache| cache.read(&slices, (params.offset..end, ahead_until), params.max_bytes, params.min_one));
         result.cold = Some(read.and_then(|read| {
             let Some((batches, aborted)) = read else { return Ok(()) };
             result.records.push(record_slice(batches).map_err(Unavailable::failed)?);

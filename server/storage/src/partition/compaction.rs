@@ -116,6 +116,7 @@ impl Partitions {
 
     async fn compact(&self, partition: &Partition, now_ms: i64) -> Result<(), CompactionError> {
         let Some(order) = self.compaction_order(partition, now_ms).await else { return Ok(()) };
+        partition.forget_latest_by_time().await;
         // If no thread is available or the broker is stopping, the log is compacted later.
         let Ok(done) = self.storage.begin_compaction(&partition.replica, order) else { return Ok(()) };
         done.await.map_or(Ok(()), |done| done.map(drop))

@@ -231,7 +231,12 @@ impl Partition {
 
     /// Like [`Self::read_batches`], with all parameters.
     pub(crate) async fn read(&self, params: &FetchParams) -> Result<Bytes, FetchError> {
-        let records = when_cached(|| self.fetch(params)).await?.records;
+        self.read_ahead_until(params, i64::MAX).await
+    }
+
+    /// Like [`Self::read`], but it downloads no chunk ahead that begins at `until` or later.
+    pub(super) async fn read_ahead_until(&self, params: &FetchParams, until: i64) -> Result<Bytes, FetchError> {
+        let records = when_cached(|| self.fetch_or_download(params, Some(until)).and_then(awaited)).await?.records;
         when_cached(|| records.read_all()).await.map_err(|error| FetchError::Storage(error.to_string().into()))
     }
 
@@ -240,14 +245,22 @@ impl Partition {
     /// # Errors
     /// See [`FetchError`].
     pub fn fetch(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
-        let mut result = self.fetch_available(params)?;
-        result.cold.take().transpose()?;
-        Ok(result)
+        self.fetch_available(params).and_then(awaited)
     }
 
     /// Like [`Self::fetch`], but the result has no records while they are being downloaded.
     #[doc(hidden)]
     pub fn fetch_available(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
+        self.fetch_or_download(params, Some(i64::MAX))
+    }
+
+    /// Like [`Self::fetch_available`], but the result has no records that are only in the store.
+    #[doc(hidden)]
+    pub fn fetch_local(&self, params: &FetchParams) -> Result<FetchResult, FetchError> {
+        self.fetch_or_download(params, None)
+    }
+
+    fn fetch_or_download(&self, params: &FetchParams, ahead_until: Option<i64>) -> Result<FetchResult, FetchError> {
         let role = self.role();
         if !role.leads() && !params.follower_may_serve {
             return Err(FetchError::NotLeader);
@@ -273,7 +286,10 @@ impl Partition {
             FetchResult { high_watermark, last_stable_offset, log_start_offset, aborted: None, records, cold: None };
         let (slices, aborted) = match read {
             Ok(found) => found,
-            Err(ReadError::Tiered(_)) => return self.fetch_cold(params, empty),
+            Err(ReadError::Tiered(_)) if let Some(until) = ahead_until => return self.fetch_cold(params, until, empty),
+            Err(ReadError::Tiered(_)) => {
+                return Ok(FetchResult { aborted: params.read_committed.then(Vec::new), cold: Some(Ok(())), ..empty });
+            }
             // A client that still takes this broker for the leader would reset its position on OFFSET_OUT_OF_RANGE
             // (KIP-392).
             Err(ReadError::OutOfRange { log_end_offset, .. }) if !role.leads() && params.offset > log_end_offset => {
@@ -298,6 +314,12 @@ impl Partition {
         let records = FetchedRecords { slices: pieces, bytes: slices.bytes };
         Ok(FetchResult { aborted, records, ..empty })
     }
+}
+
+/// Makes `when_cached` wait for the download that a result lacks.
+fn awaited(mut result: FetchResult) -> Result<FetchResult, FetchError> {
+    result.cold.take().transpose()?;
+    Ok(result)
 }
 
 /// The records and, for `read_committed`, the aborted transactions as (producer id, first offset).

@@ -18,7 +18,6 @@
 mod append;
 mod batches;
 #[doc(hidden)]
-pub mod by_keys;
 mod clock_history;
 mod cold;
 mod compaction;
@@ -35,8 +34,8 @@ mod forecast;
 mod groups;
 mod handover;
 mod hold;
+mod indexing;
 mod intake;
-mod key_index;
 mod leadership;
 mod min_insync;
 mod mirrored;
@@ -44,7 +43,9 @@ mod offsets;
 #[allow(clippy::module_inception, reason = "the module's main type has the module's name")]
 mod partition;
 mod partitions;
+mod payload;
 mod plain;
+mod plan;
 mod presence;
 mod problems;
 mod queue_hold;
@@ -52,6 +53,8 @@ mod reassignment;
 mod resolve;
 mod restored;
 mod retention;
+#[doc(hidden)]
+pub mod search;
 mod settings;
 mod space;
 mod throttles;

@@ -85,7 +85,7 @@ pub struct Partition {
     /// Held while a slice is checked and repaired, so that it gets only one substitute.
     #[doc(hidden)]
     pub repair_turn: tokio::sync::Mutex<()>,
-    pub(super) indexing_ahead: super::key_index::IndexingAhead,
+    pub(super) indexing_ahead: super::indexing::IndexingAhead,
     pub(super) reassignment: ReassignmentTarget,
     /// The replication factor from the metadata, or `usize::MAX` until it is known.
     pub(super) replication_factor: AtomicUsize,
@@ -387,11 +387,12 @@ impl Partition {
     }
 
     /// Applies new topic settings and wakes waiting fetches.
-    pub(super) fn configure(&self, settings: Arc<PartitionSettings>) {
+    pub(super) fn configure(self: &Arc<Self>, settings: Arc<PartitionSettings>) {
         self.replica.configure(settings.log, settings.flush_messages, settings.flush_ms);
         self.forget_queues(&settings);
         self.settings.store(settings);
         self.waiters.wake_fetches();
+        self.index_times_ahead();
     }
 
     /// Fails all waiting requests, because the partition is being removed.

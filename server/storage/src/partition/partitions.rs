@@ -52,6 +52,9 @@ pub struct PartitionsConfig {
     pub cleaner: CleanerConfig,
     /// The broker's own settings, which topics inherit.
     pub broker_defaults: BrokerDefaults,
+    /// Reads the times in payloads, which takes the language of queries.
+    #[doc(hidden)]
+    pub open_clock: tidemark_wire::payload::OpenClock,
 }
 
 /// The data directory (DescribeLogDirs).

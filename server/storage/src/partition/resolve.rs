@@ -43,6 +43,7 @@ impl Partitions {
             settings.compaction = None;
         }
         settings.damaged_slices.clone_from(&topic.damaged_slices);
+        settings.payload = super::payload::TopicPayload::of(topic, self.config.open_clock);
         settings.is_internal = is_reserved(&topic.name);
         settings.is_state = is_state(&topic.name);
         settings.has_priority = topic.configs.get(PRIORITY).is_some_and(|priority| priority.trim() != "normal");

@@ -61,7 +61,8 @@ impl Partitions {
         let now_ms = self.expiry_ms();
         for partition in self.all() {
             partition.retain(self, now_ms, &partition.segment_times()).await;
-            partition.trim_key_index().await;
+            partition.trim_indexes().await;
+            partition.index_times_ahead();
         }
         self.save_manifests().await;
         self.retention_applied.notify_one();

@@ -119,6 +119,8 @@ pub struct PartitionSettings {
     /// The slices that the store cannot serve.
     #[doc(hidden)]
     pub damaged_slices: DamagedSlices,
+    #[doc(hidden)]
+    pub payload: Option<std::sync::Arc<super::payload::TopicPayload>>,
     /// The settings of the log.
     pub log: LogConfig,
 }
@@ -206,6 +208,7 @@ impl PartitionSettings {
             drops_tiered: tier.is_none() && settings.deletes_tiered_on_disable,
             deletes: settings.deletes,
             is_copy: false,
+            payload: None,
             is_internal: false,
             is_state: false,
             has_priority: false,

@@ -65,13 +65,14 @@ impl Partition {
         &self.replica
     }
 
-    /// Reads and checks the first batches of these offsets, whose transactions have ended. Returns `None` if there are none.
+    /// Reads and checks the first batches of these offsets, whose transactions have ended. Returns them with their hashes of keys
+    /// if `has_index`, or `None` if there are none.
     #[doc(hidden)]
     pub async fn read_slice(
         &self,
         Range { start, end }: Range<i64>,
         bytes_max: u32,
-        now_ms: i64,
+        (now_ms, has_index): (i64, bool),
         jobs: &Jobs,
     ) -> Result<Option<(Vec<u8>, Footer)>, FetchError> {
         let failed = |error: ReadError| {
@@ -85,9 +86,11 @@ impl Partition {
             Ok(_) | Err(ReadError::OutOfRange { .. } | ReadError::Tiered(_)) => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
+        let clock = self.topic_clock();
         let describe = move || {
             let mut batches = read.to_vec().ok()?;
-            Footer::describe(identity, &mut batches, start..end, now_ms).map(|footer| (batches, footer))
+            let mut footer = Footer::describe(identity, &mut batches, start..end, now_ms)?;
+            Some((if has_index { footer.add_index(batches, clock.0.as_deref()) } else { batches }, footer))
         };
         let (batches, mut footer) =
             jobs.run(describe).await.ok_or_else(|| failed(ReadError::Damaged { from: start, to: end }))?;

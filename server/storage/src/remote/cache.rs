@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use tidemark_store::{ErrorKind, SharedStore, StoreError};
 use tidemark_system::Mutex;
-use tidemark_wire::slice::Slice;
+use tidemark_wire::{slice::Slice, slice_footer::SliceIndex};
 use tokio::{
     sync::Semaphore,
     time::{Instant, sleep},
@@ -39,6 +39,10 @@ use crate::{
 /// The folder in the data directory.
 const FOLDER: &str = "remote-cache";
 const FOOTERS: Budget = Budget { bytes: 8 << 20, count: 4096 };
+/// The hashes of keys have the same budget again.
+const KEYS: Budget = FOOTERS;
+/// The first request for a footer takes this much from the end of its slice. Only many aborted transactions need a second.
+const FOOTER_BYTES_USUAL: u64 = 4096;
 /// Each chunk keeps its file open.
 const FILES_MAX: u64 = 1024;
 /// The memory for downloads that are under way. As much again takes the place of a disk that is nearly full.
@@ -98,9 +102,26 @@ impl<T: Cached> Part<T> {
 }
 
 impl Cached for Footer {}
+impl Cached for Bytes {}
+
+/// A part of a slice.
+struct Piece {
+    of: SliceRef,
+    range: Range<u64>,
+    /// What is tried first, if that is less.
+    usual: Option<Range<u64>>,
+    /// Whether the records can be read without it, so that its failure is no damage.
+    is_optional: bool,
+}
+
+impl Piece {
+    fn new(of: &SliceRef, range: Range<u64>) -> Self {
+        Self { of: of.clone(), range, usual: None, is_optional: false }
+    }
+}
 
 /// Returns the check that downloaded bytes are the footer of a slice.
-fn footer_of(of: &SliceRef) -> impl FnOnce(&SliceCache, Bytes) -> Option<Footer> + use<> {
+fn footer_of(of: &SliceRef) -> impl Fn(&SliceCache, Bytes) -> Option<Footer> + Copy + use<> {
     let SliceRef { identity, slice, .. } = *of;
     move |_, bytes| {
         Footer::decode(&bytes).filter(|footer| footer.identity == identity && footer.complete(slice) == slice)
@@ -113,6 +134,7 @@ pub struct SliceCache {
     store: SharedStore,
     config: CacheConfig,
     footers: Arc<Part<Footer>>,
+    keys: Arc<Part<Bytes>>,
     pub(super) chunks: Arc<Part<Chunk>>,
     memory: Semaphore,
     files_max: usize,
@@ -139,6 +161,7 @@ impl SliceCache {
             config,
             rate,
             footers: Part::new(),
+            keys: Part::new(),
             chunks: Part::new(),
             memory: Semaphore::new(MEMORY_BYTES as usize),
             files_max: (descriptors::limit() / 16).clamp(16, FILES_MAX) as usize,
@@ -152,10 +175,27 @@ impl SliceCache {
 
     pub(super) fn footer(self: &Arc<Self>, of: &SliceRef, usage: Usage) -> Result<Arc<Footer>, Unavailable> {
         let key = (of.name.clone(), 0);
-        let range = of.slice.bytes.into()..of.slice.object_bytes();
-        let footer = self.ask((&self.footers, FOOTERS), (&key, usage), (of, range), footer_of(of))?;
+        let end = of.slice.object_bytes();
+        let usual = (u64::from(of.slice.footer_bytes) > FOOTER_BYTES_USUAL).then(|| end - FOOTER_BYTES_USUAL..end);
+        let piece = Piece { usual, ..Piece::new(of, of.slice.bytes.into()..end) };
+        let footer = self.ask((&self.footers, FOOTERS), (&key, usage), piece, footer_of(of))?;
         self.footers.entries.lock().set_usage(&key, Usage::Finished);
         Ok(footer)
+    }
+
+    pub(super) fn keys(
+        self: &Arc<Self>,
+        of: &SliceRef,
+        index: &SliceIndex,
+        usage: Usage,
+    ) -> Result<Arc<Bytes>, Unavailable> {
+        let key = (of.name.clone(), 0);
+        let (start, crc) = (u64::from(of.slice.bytes), index.keys_crc);
+        let piece = Piece { is_optional: true, ..Piece::new(of, start..start + u64::from(index.keys_bytes)) };
+        let check = move |_: &Self, bytes: Bytes| (crc32c(&bytes) == crc).then_some(bytes);
+        let keys = self.ask((&self.keys, KEYS), (&key, usage), piece, check)?;
+        self.keys.entries.lock().set_usage(&key, Usage::Finished);
+        Ok(keys)
     }
 
     pub(super) fn chunk(
@@ -173,7 +213,7 @@ impl SliceCache {
         };
         let limit = if self.avoids_disk.load(Relaxed) { MEMORY_BYTES.into() } else { u64::MAX };
         let budget = Budget { bytes: self.config.bytes.min(limit), count: self.files_max };
-        self.ask((&self.chunks, budget), (&(of.name.clone(), number), usage), (of, range), check)
+        self.ask((&self.chunks, budget), (&(of.name.clone(), number), usage), Piece::new(of, range), check)
     }
 
     /// Writes a chunk to the disk, or into memory if the disk does not take it.
@@ -197,15 +237,21 @@ impl SliceCache {
         self: &Arc<Self>,
         (part, budget): (&Arc<Part<T>>, Budget),
         (key, usage): (&Key, Usage),
-        (of, range): (&SliceRef, Range<u64>),
-        check: impl FnOnce(&Self, Bytes) -> Option<T> + Send + 'static,
+        Piece { of, range, usual, is_optional }: Piece,
+        check: impl Fn(&Self, Bytes) -> Option<T> + Copy + Send + 'static,
     ) -> Result<Arc<T>, Unavailable> {
         part.entries.lock().ask(key, usage, |guard| {
-            let (cache, part, key, of) = (self.clone(), part.clone(), key.clone(), of.clone());
+            let (cache, part, key) = (self.clone(), part.clone(), key.clone());
             tasks::spawn(TaskKind::Download, async move {
-                if cache.reserve(&part, &key, range.end - range.start, budget).await {
-                    let value = cache.download(&of, range.clone(), check).await;
-                    cache.note(&of, range.start, value.as_ref().err());
+                let first = usual.unwrap_or(range.clone());
+                if cache.reserve(&part, &key, first.end - first.start, budget).await {
+                    let mut value = cache.download(&of, first.clone(), check).await;
+                    if first != range && value.as_ref().is_err_and(|error| error.kind == ErrorKind::Missing) {
+                        value = cache.download(&of, range.clone(), check).await;
+                    }
+                    if !is_optional {
+                        cache.note(&of, range.start, value.as_ref().err());
+                    }
                     part.entries.lock().finish(&key, value.map_err(Unavailable::failed));
                 }
                 drop(guard);
@@ -295,8 +341,12 @@ impl SliceCache {
     /// Asks the store itself for the footer, and for the chunks that begin at these positions. An error has the position.
     pub async fn examine(self: &Arc<Self>, of: &SliceRef, positions: Range<u64>) -> Result<(), (u64, StoreError)> {
         let start = of.slice.bytes.into();
-        let footer =
-            self.download(of, start..of.slice.object_bytes(), footer_of(of)).await.map_err(|error| (start, error))?;
+        let read_footer = footer_of(of);
+        let check = move |cache: &Self, bytes: Bytes| {
+            read_footer(cache, bytes.clone())
+                .filter(|footer| footer.index.iter().all(|index| index.has_keys_in(&bytes)))
+        };
+        let footer = self.download(of, start..of.slice.object_bytes(), check).await.map_err(|error| (start, error))?;
         for chunk in footer.chunks.into_iter().filter(|chunk| positions.contains(&chunk.bytes.start.into())) {
             let start = chunk.bytes.start.into();
             let check = move |_: &Self, bytes: Bytes| (crc32c(&bytes) == chunk.crc).then_some(());
@@ -313,6 +363,7 @@ impl SliceCache {
     /// Removes what has not been used for a while, and all files if the disk is nearly full.
     pub async fn trim(&self, lacks_space: bool) {
         self.footers.entries.lock().remove(|_, unused| unused >= UNUSED_MAX);
+        self.keys.entries.lock().remove(|_, unused| unused >= UNUSED_MAX);
         let is_unwanted =
             |chunk: &Chunk, unused| unused >= UNUSED_MAX || lacks_space && Arc::ptr_eq(&chunk.disk, &self.config.disk);
         let removed = self.chunks.entries.lock().remove(is_unwanted);

@@ -10,7 +10,7 @@ use tidemark_record::batch::{PATCHED_LEN, patched_prefix};
 
 use super::entries::Cached;
 use crate::{
-    log::{FrameWalk, LogError, WalkedFrame, keys::whole_batches},
+    log::{FrameWalk, LogError, WalkedFrame, search::whole_batches},
     os::disk::{OpenMode, SharedDisk, SharedFile},
 };
 

@@ -9,11 +9,11 @@ use tidemark_record::{batch::verify, dedup::for_each_stamp};
 pub use tidemark_wire::slice_footer::TRAILER_BYTES;
 use tidemark_wire::{
     slice::Slice,
-    slice_footer::{ChunkInfo, StoredFooter},
+    slice_footer::{ChunkInfo, SliceIndex, StoredFooter},
 };
 
 use crate::{
-    log::{AbortedTransaction, LogIdentity, keys::whole_batches, records_timestamp},
+    log::{AbortedTransaction, LogIdentity, records_timestamp, search::whole_batches},
     os::checksum::crc32c,
 };
 
@@ -30,6 +30,7 @@ pub struct Footer {
     retention_from_ms: i64,
     stamped_ms: i64,
     pub(super) chunks: Vec<ChunkInfo>,
+    pub index: Option<SliceIndex>,
     /// All that overlap the slice, in the order of their markers.
     pub aborted: Vec<AbortedTransaction>,
 }
@@ -67,7 +68,15 @@ impl Footer {
         }
         let retention_from_ms =
             chunks.iter().map(|chunk| chunk.max_timestamp).filter(|ms| *ms >= 0).max().unwrap_or(now_ms);
-        Some(Self { identity, start: offsets.start, retention_from_ms, stamped_ms, chunks, aborted: Vec::new() })
+        Some(Self {
+            identity,
+            start: offsets.start,
+            retention_from_ms,
+            stamped_ms,
+            chunks,
+            index: None,
+            aborted: Vec::new(),
+        })
     }
 
     /// Returns the offset after the last batch.
@@ -86,6 +95,16 @@ impl Footer {
             bytes: self.chunks.last().map_or(0, |last| last.bytes.end),
             ..row
         }
+    }
+
+    /// Returns the size of the hashes between the batches and the footer.
+    pub fn keys_bytes(&self) -> u32 {
+        self.index.as_ref().map_or(0, |index| index.keys_bytes)
+    }
+
+    /// Returns the offsets of a chunk.
+    pub(super) fn offsets_of(&self, number: usize) -> Range<i64> {
+        number.checked_sub(1).map_or(self.start, |before| self.chunks[before].end)..self.chunks[number].end
     }
 
     /// Returns the number of the chunk with an offset, or with the first batch after it.
@@ -109,6 +128,7 @@ impl Footer {
             retention_from_ms: self.retention_from_ms,
             stamped_ms: self.stamped_ms,
             chunks: self.chunks.clone(),
+            index: self.index.clone(),
             aborted: aborted.collect(),
         };
         stored.encode()
@@ -116,13 +136,13 @@ impl Footer {
 
     /// Returns `None` if the bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let StoredFooter { topic_id, partition, start, retention_from_ms, stamped_ms, chunks, aborted } =
+        let StoredFooter { topic_id, partition, start, retention_from_ms, stamped_ms, chunks, index, aborted } =
             StoredFooter::decode(bytes)?;
         let aborted = aborted.into_iter().map(|[producer_id, first_offset, last_offset, last_stable_offset]| {
             AbortedTransaction { producer_id, first_offset, last_offset, last_stable_offset }
         });
         let identity = LogIdentity { topic_id, partition };
-        Some(Self { identity, start, retention_from_ms, stamped_ms, chunks, aborted: aborted.collect() })
+        Some(Self { identity, start, retention_from_ms, stamped_ms, chunks, index, aborted: aborted.collect() })
     }
 }
 
@@ -153,6 +173,11 @@ mod tests {
     fn a_footer_describes_its_chunks_and_notices_damage() {
         let mut footer = described(batches(&[0, 1, 2, 3, 20, 21])).unwrap();
         assert_eq!([0, 3, 4, 21].map(|offset| footer.chunk_at(offset)), [0, 0, 1, 1]);
+        footer.add_index(batches(&[0, 1, 2, 3, 20, 21]), None);
+        assert_eq!(
+            Vec::from_iter(footer.index.iter().flat_map(|index| &index.zones).map(|zone| zone.has_unused)),
+            [false, true]
+        );
         footer.aborted =
             vec![AbortedTransaction { producer_id: 5, first_offset: 2, last_offset: 30, last_stable_offset: 31 }];
         assert_eq!([0..2, 21..22].map(|offsets| footer.aborted_in(offsets).len()), [0, 1]);

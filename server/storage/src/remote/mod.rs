@@ -7,6 +7,7 @@ mod cache;
 mod chunk;
 mod entries;
 mod footer;
+mod index;
 mod rate;
 mod read;
 

@@ -16,11 +16,11 @@ impl From<LogError> for Unavailable {
 
 impl SliceCache {
     /// Reads from one chunk of the first slice, like `Log::read`. The other slices are those that follow it. Returns the
-    /// batches, and the aborted transactions that may overlap them.
+    /// batches, and the aborted transactions that may overlap them. It downloads ahead the chunks that begin before `ahead_until`.
     pub fn read(
         self: &Arc<Self>,
         slices: &[SliceRef],
-        offsets: Range<i64>,
+        (offsets, ahead_until): (Range<i64>, i64),
         max_bytes: usize,
         min_one: bool,
     ) -> Result<Option<(FileSlice, Vec<AbortedTransaction>)>, Unavailable> {
@@ -41,7 +41,7 @@ impl SliceCache {
         let usage = if end == chunk.bytes { Usage::Finished } else { Usage::Begun };
         self.chunks.entries.lock().set_usage(&(of.name.clone(), number), usage);
         if usage == Usage::Finished {
-            self.read_ahead(slices, number + 1);
+            self.read_ahead(slices, number + 1, ahead_until);
         }
         let aborted = footer.aborted_in(offsets.start..chunk.offset_behind(end).unwrap_or(chunk_end));
         Ok(Some((
@@ -51,9 +51,9 @@ impl SliceCache {
     }
 
     /// Begins the downloads from a chunk of the first slice on. Their errors reach the reader when it arrives there.
-    fn read_ahead(self: &Arc<Self>, slices: &[SliceRef], mut first: usize) {
+    fn read_ahead(self: &Arc<Self>, slices: &[SliceRef], mut first: usize, until: i64) {
         let mut left = CHUNKS_AHEAD;
-        for of in slices {
+        for of in slices.iter().take_while(|of| of.slice.start < until) {
             // The footer comes one slice earlier than its chunks.
             let (footer, first) = (self.footer(of, Usage::Expected), std::mem::take(&mut first));
             if left == 0 {
@@ -63,7 +63,9 @@ impl SliceCache {
                 left = left.saturating_sub(of.slice.bytes.div_ceil(CHUNK_BYTES) as usize);
                 continue;
             };
-            for number in (first..footer.chunks.len()).take(left) {
+            for number in
+                (first..footer.chunks.len()).take(left).take_while(|number| footer.offsets_of(*number).start < until)
+            {
                 let _ = self.chunk(of, &footer, number, Usage::Expected);
                 left -= 1;
             }

@@ -11,7 +11,7 @@ use tidemark_wire::undo::{ReadSetAsideRequest, ReadSetAsideResponse};
 
 use super::set_aside::{Entry, SetAside};
 use crate::{
-    log::{FrameWalk, LogError, LogIdentity, keys::whole_batches},
+    log::{FrameWalk, LogError, LogIdentity, search::whole_batches},
     os::{
         cached::{self, when_cached},
         disk::{OpenMode, SharedDisk},
@@ -109,14 +109,16 @@ fn read_slice(entry: &Entry, cache: Option<&Arc<SliceCache>>, offset: i64) -> Re
         cache.ok_or_else(|| Unreadable::ForNow("the records are in a store, and the broker has no --remote".into()))?;
     let of =
         SliceRef::new(LogIdentity { topic_id: description.topic_id, partition: description.range.partition }, *slice);
-    let read = cache.read(std::slice::from_ref(&of), offset..slice.end, PIECE_BYTES, true).map_err(|unavailable| {
-        let cause = unavailable.retry_or_explain().to_string();
-        let next_start = description.slices.get(count).map_or(slice.end, |next| next.start);
-        match cache.damaged_at(&of) {
-            Some(_) => Unreadable::UpTo(next_start.min(on_disk), cause),
-            None => Unreadable::ForNow(cause),
-        }
-    })?;
+    let read = cache.read(std::slice::from_ref(&of), (offset..slice.end, i64::MAX), PIECE_BYTES, true).map_err(
+        |unavailable| {
+            let cause = unavailable.retry_or_explain().to_string();
+            let next_start = description.slices.get(count).map_or(slice.end, |next| next.start);
+            match cache.damaged_at(&of) {
+                Some(_) => Unreadable::UpTo(next_start.min(on_disk), cause),
+                None => Unreadable::ForNow(cause),
+            }
+        },
+    )?;
     let mut response = ReadSetAsideResponse { next_offset: slice.end, ..Default::default() };
     let Some((found, _)) = read else { return Ok(response) };
     let mut bytes = vec![0; found.len];

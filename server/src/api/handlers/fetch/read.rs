@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use kafka_protocol::{error::ResponseError, messages::FetchRequest};
-use tidemark_wire::wanted_keys::{self, WantedKeys};
+use tidemark_wire::{
+    wanted_keys::{self, WantedKeys},
+    wanted_records::{self, WantedRecords},
+};
 
 use super::{
     envelope::{NODE_ENDPOINTS_SINCE, PartitionResult},
@@ -16,9 +19,12 @@ use crate::{
         fetch_session::{RequestedPartition, TopicKey},
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
-    metadata::{Image, Operation},
+    metadata::{Format, Image, Operation},
     os::cached::when_cached,
-    partition::{FetchParams, FetchedRecords, Partition, RecordSlice, by_keys::KeySearch},
+    partition::{
+        FetchError, FetchParams, FetchResult, FetchedRecords, Partition, RecordSlice,
+        search::{Search, Wanted},
+    },
     remote::{Download, Unavailable},
 };
 
@@ -42,6 +48,7 @@ pub(super) struct Limits {
     pub(super) read_committed: bool,
     follower_may_serve: bool,
     keys: Option<WantedKeys>,
+    records: Option<WantedRecords>,
 }
 
 impl Limits {
@@ -50,7 +57,18 @@ impl Limits {
         let min_bytes = usize::try_from(request.min_bytes.min(max_bytes)).unwrap_or(0);
         let (read_committed, follower_may_serve) = (request.isolation_level == 1, version >= FOLLOWERS_SINCE);
         let keys = request.unknown_tagged_fields.get(&wanted_keys::TAG).and_then(|field| WantedKeys::decode(field));
-        Self { min_bytes, max_bytes, read_committed, follower_may_serve, keys }
+        let mut records =
+            request.unknown_tagged_fields.get(&wanted_records::TAG).and_then(|field| WantedRecords::decode(field));
+        records.iter_mut().filter(|_| !read_committed).for_each(|records| records.latest_among = None);
+        Self { min_bytes, max_bytes, read_committed, follower_may_serve, keys, records }
+    }
+
+    /// Returns what a search may leave out, unless the request wants everything.
+    fn wanted(&self, context: &RequestContext) -> Option<Wanted<'_>> {
+        let image = (self.keys.is_some() || self.records.is_some()).then(|| context.broker.controller.image())?;
+        let records = self.records.as_ref().filter(|_| image.allows(Format::Indexes, 0));
+        let may_index_keys = image.level() >= KEY_INDEX_LEVEL;
+        Some(Wanted { keys: self.keys.as_ref(), may_index_keys, records, read_committed: self.read_committed })
     }
 }
 
@@ -173,8 +191,8 @@ pub(super) async fn read(
     let mut found = Read { responses: Vec::with_capacity(wanted.len()), ..Read::default() };
     let mut remaining = limits.max_bytes;
     let asked = tokio::time::Instant::now();
-    let may_index = limits.keys.is_some() && context.broker.controller.image().level() >= KEY_INDEX_LEVEL;
-    let mut search = limits.keys.as_ref().map(|keys| KeySearch::new(keys, limits.read_committed, may_index));
+    let searched = limits.wanted(context);
+    let mut search = searched.map(Search::new);
     for (wanted, source) in wanted.iter().zip(sources) {
         let response = match source {
             Source::Unknown(error) => Ok(refused(wanted, *error, Some(Vec::new()))),
@@ -183,18 +201,25 @@ pub(super) async fn read(
                 Err(ResponseError::NotLeaderOrFollower)
             }
             Source::Here(partition) => {
-                let mut read = when_cached(|| read_partition(partition, limits, wanted, remaining, found.bytes == 0))
-                    .await
-                    .map(|read| found.note_cold(context, wanted, read));
-                if let (Ok(read), Some(search)) = (&mut read, &mut search) {
-                    if may_index && limits.keys.as_ref().is_some_and(|keys| keys.indexes_ahead) {
-                        partition.index_keys_ahead(wanted.fetch_offset);
+                let room = Room { remaining, min_one: found.bytes == 0 };
+                let read = match &mut search {
+                    Some(search) => {
+                        if searched
+                            .is_some_and(|own| own.may_index_keys && own.keys.is_some_and(|keys| keys.indexes_ahead))
+                        {
+                            partition.index_keys_ahead(wanted.fetch_offset);
+                        }
+                        // The box keeps the future of an ordinary fetch small.
+                        let read = Box::pin(search_partition(search, partition, (limits, wanted), room)).await;
+                        remaining = if search.is_spent() { 0 } else { remaining };
+                        read
                     }
-                    // The box keeps the future of an ordinary fetch small.
-                    Box::pin(thin(read, search, partition, limits, wanted.fetch_offset)).await;
-                    remaining = if search.is_spent() { 0 } else { remaining };
-                }
-                read
+                    None => {
+                        when_cached(|| read_partition(partition, (limits, wanted), room, Partition::fetch_available))
+                            .await
+                    }
+                };
+                read.map(|read| found.note_cold(context, wanted, read))
             }
             Source::Nearer(partition, nearer) => send_to(*nearer, partition, wanted),
         };
@@ -212,22 +237,38 @@ pub(super) async fn read(
     found
 }
 
-/// Replaces the records of a result by the wanted ones, which may come from much further on.
-async fn thin(
-    result: &mut PartitionResult,
-    search: &mut KeySearch<'_>,
+/// What is left of a response for one partition.
+#[derive(Clone, Copy)]
+struct Room {
+    remaining: i32,
+    min_one: bool,
+}
+
+/// Reads the wanted records, which may come from much further on. The chunk at the fetch offset may not be among them, so
+/// it is downloaded only if the search gives nothing.
+async fn search_partition(
+    search: &mut Search<'_>,
     partition: &Partition,
-    limits: &Limits,
-    offset: i64,
-) {
+    asked @ (limits, wanted): (&Limits, &RequestedPartition),
+    room: Room,
+) -> Result<PartitionRead, ResponseError> {
+    let (mut result, cold) = when_cached(|| read_partition(partition, asked, room, Partition::fetch_local)).await?;
+    let bytes_max = match cold {
+        Some(_) => wanted.max_bytes.min(room.remaining).max(room.min_one.into()) as usize,
+        None => result.records.bytes,
+    };
+    if bytes_max == 0 {
+        return Ok((result, None));
+    }
     let end = if limits.read_committed { result.last_stable_offset } else { result.high_watermark };
-    if result.records.bytes > 0
-        && let thinned = search.read(partition, offset..end, result.records.bytes).await
-        && !thinned.is_empty()
-    {
+    let thinned = search.read(partition, wanted.fetch_offset..end, bytes_max).await;
+    if !thinned.is_empty() {
         result.aborted.iter_mut().for_each(Vec::clear);
         result.records = FetchedRecords { bytes: thinned.len(), slices: vec![RecordSlice::Memory(thinned)] };
+    } else if cold.is_some() {
+        return when_cached(|| read_partition(partition, asked, room, Partition::fetch_available)).await;
     }
+    Ok((result, cold))
 }
 
 /// Builds a result with a preferred read replica and no records.
@@ -244,10 +285,9 @@ fn send_to(nearer: i32, partition: &Partition, wanted: &RequestedPartition) -> R
 
 fn read_partition(
     partition: &Partition,
-    limits: &Limits,
-    wanted: &RequestedPartition,
-    remaining: i32,
-    min_one: bool,
+    (limits, wanted): (&Limits, &RequestedPartition),
+    Room { remaining, min_one }: Room,
+    fetch: fn(&Partition, &FetchParams) -> Result<FetchResult, FetchError>,
 ) -> Result<PartitionRead, ResponseError> {
     let max_bytes =
         usize::try_from(wanted.max_bytes.min(remaining)).map_err(|_negative| ResponseError::UnknownServerError)?;
@@ -267,7 +307,7 @@ fn read_partition(
     let read_committed = limits.read_committed;
     let follower_may_serve = limits.follower_may_serve;
     let params = FetchParams { offset, max_bytes, min_one, read_committed, current_leader_epoch, follower_may_serve };
-    let fetched = partition.fetch_available(&params).map_err(|error| error.response_error())?;
+    let fetched = fetch(partition, &params).map_err(|error| error.response_error())?;
     let response = PartitionResult {
         high_watermark: fetched.high_watermark,
         last_stable_offset: fetched.last_stable_offset,

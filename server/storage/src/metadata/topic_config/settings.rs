@@ -266,12 +266,13 @@ mod tests {
     fn each_acting_key_changes_the_settings() {
         let broker = BrokerDefaults::default();
         let plain = TopicSettings::resolve(&BTreeMap::new(), None, &broker);
-        // `partition::throttles` reads the lists of replicas from the metadata, and queues and the link read their own keys.
+        // `partition::throttles` reads the lists of replicas from the metadata, and queues, the link and queries read their own keys.
         let is_read_elsewhere = |key: &TopicKey| {
             key.valid == Constraint::Replicas
                 || key.name == tidemark_wire::queue::TAKES_DEAD_LETTERS
                 || key.name.starts_with("tidemark.link.")
                 || key.name.starts_with("tidemark.address.")
+                || tidemark_wire::payload::KEYS.contains(&key.name)
         };
         for key in TOPIC_KEYS.iter().filter(|key| key.acts && !is_read_elsewhere(key)) {
             let other = match key.valid {

@@ -6,7 +6,11 @@ use tidemark_record::{BatchHeader, Compression, EndTransactionMarker, Records, T
 use tidemark_wire::wanted_keys::WantedKeys;
 
 use super::*;
-use crate::{log::keys::whole_batches, os::disk::OpenMode, partition::by_keys::KeySearch};
+use crate::{
+    log::search::whole_batches,
+    os::disk::OpenMode,
+    partition::search::{Search, Wanted},
+};
 
 const SETTINGS: [(&str, &str); 4] = [
     ("cleanup.policy", "compact,delete"),
@@ -62,7 +66,7 @@ async fn read(
     let end = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
     let (keys, mut found) = (WantedKeys::new([wanted]).unwrap(), Vec::new());
     while from < end {
-        let mut search = KeySearch::new(&keys, read_committed, true);
+        let mut search = Search::new(Wanted { keys: Some(&keys), may_index_keys: true, records: None, read_committed });
         let thinned = if let Some(bytes_max) = bytes_max {
             search.read(partition, from..end, bytes_max).await
         } else {
@@ -132,7 +136,7 @@ async fn a_read_by_the_index_equals_a_scan() {
                 }
                 3 => {
                     partition.delete_records(partition.high_watermark() / 3).unwrap().low_watermark().await.unwrap();
-                    partition.trim_key_index().await;
+                    partition.trim_indexes().await;
                 }
                 4 | 5 => {
                     write(&partition, &random, BatchBuilder::new().transactional().producer(step, 0, 0)).await;
@@ -191,8 +195,10 @@ async fn new_records_are_indexed_only_after_a_reader_has_asked_and_retention_rem
     // One request could not read all of the log, so only the index lets it reach the end.
     let (absent, end) = (WantedKeys::new(["absent"]).unwrap(), partition.high_watermark());
     for (may_index, reaches_end) in [(false, false), (true, true)] {
-        let thinned =
-            KeySearch::new(&absent, false, may_index).without_deadline().read(&partition, 0..end, 1 << 20).await;
+        let thinned = Search::new(Wanted { keys: Some(&absent), may_index_keys: may_index, ..Wanted::default() })
+            .without_deadline()
+            .read(&partition, 0..end, 1 << 20)
+            .await;
         assert_eq!(whole_batches(&thinned, 0, end).last().unwrap().0.next_offset() == end, reaches_end);
     }
     partition.delete_records(end).unwrap().low_watermark().await.unwrap();

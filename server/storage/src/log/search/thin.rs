@@ -64,8 +64,11 @@ impl Thinned {
 
     /// Adds the next batch. Returns false if there is no room for it, which there always is for the first.
     pub fn add(&mut self, header: &BatchHeader, bytes: &[u8], is_wanted: impl FnMut(&Record<'_>) -> bool) -> bool {
-        let thinned = thin(header, bytes, is_wanted);
-        let kept = thinned.as_deref().unwrap_or(bytes);
+        self.keep(header, thin(header, bytes, is_wanted).as_deref().unwrap_or(bytes))
+    }
+
+    /// Like [`Self::add`], with the bytes that stand for the batch.
+    pub fn keep(&mut self, header: &BatchHeader, kept: &[u8]) -> bool {
         if self.out.len() + kept.len() > self.bytes_max && (self.skipped.is_some() || !self.out.is_empty()) {
             return false;
         } else if kept.is_empty() {

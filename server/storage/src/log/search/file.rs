@@ -1,7 +1,9 @@
-//! One file of the index: sorted entries in pages, each with a checksum.
+//! One file of an index: entries in pages, each with a checksum.
 //!
 //! ```text
-//! START-END-EPOCH-MERGES.keys       page: up to 511 entries u64 | checksum u64
+//! START-END-EPOCH-MERGES.keys             page: up to 511 entries u64 | checksum u64
+//! START-END-EPOCH-MERGES-CLOCK.times
+//! START-END-EPOCH-MERGES-CLOCK.latest
 //! ```
 //!
 //! A checksum also covers the format's version, the topic id, the file's name and size, and the page's number. The last
@@ -9,10 +11,11 @@
 
 use std::{
     io::{self, IoSlice},
-    ops::RangeInclusive,
+    ops::{Range, RangeInclusive},
     path::Path,
 };
 
+use tidemark_wire::payload::ClockId;
 use uuid::Uuid;
 
 use crate::os::{
@@ -24,9 +27,31 @@ const VERSION: u8 = 1;
 const PAGE_BYTES: u64 = 4096;
 const PAGE_ENTRIES: usize = 511;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Keys,
+    Times,
+    Latest,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 3] = [Self::Keys, Self::Times, Self::Latest];
+
+    fn extension(self) -> &'static str {
+        match self {
+            Self::Keys => "keys",
+            Self::Times => "times",
+            Self::Latest => "latest",
+        }
+    }
+}
+
 /// The offsets that a file covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Span {
+    pub kind: Kind,
+    /// The clock with which the times were read. The index of keys has that of the timestamps.
+    pub clock: ClockId,
     pub start: i64,
     pub end: i64,
     /// The leader epoch of the last offset. A log that has it there has the same records up to it.
@@ -37,32 +62,45 @@ pub(crate) struct Span {
 }
 
 impl Span {
+    pub fn new(kind: Kind, clock: ClockId, Range { start, end }: Range<i64>, epoch: i32) -> Self {
+        Self { kind, clock, start, end, epoch, merges: 0, bytes: 0 }
+    }
+
     pub(super) fn name(&self) -> String {
-        format!("{:020}-{:020}-{}-{}.keys", self.start, self.end, self.epoch, self.merges)
+        let clock = if self.kind == Kind::Keys { String::new() } else { format!("-{:08x}", self.clock.0) };
+        format!("{:020}-{:020}-{}-{}{clock}.{}", self.start, self.end, self.epoch, self.merges, self.kind.extension())
+    }
+
+    /// Whether its offsets fit into the entries.
+    pub(super) fn is_possible(&self) -> bool {
+        (1..=1 << 32).contains(&(self.end - self.start))
     }
 
     pub(super) fn parse(name: &str, bytes: u64) -> Option<Self> {
-        let [start, end, epoch, merges] = name.strip_suffix(".keys")?.split('-').collect::<Vec<_>>()[..] else {
-            return None;
-        };
+        let (stem, extension) = name.rsplit_once('.')?;
+        let kind = Kind::ALL.into_iter().find(|kind| kind.extension() == extension)?;
+        let (stem, clock) = if kind == Kind::Keys { (stem, "0") } else { stem.rsplit_once('-')? };
+        let [start, end, epoch, merges] = stem.split('-').collect::<Vec<_>>()[..] else { return None };
         let span = Self {
+            kind,
+            clock: ClockId(u32::from_str_radix(clock, 16).ok()?),
             start: start.parse().ok()?,
             end: end.parse().ok()?,
             epoch: epoch.parse().ok()?,
             merges: merges.parse().ok()?,
             bytes,
         };
-        (1..=1 << 32).contains(&(span.end - span.start)).then_some(span)
+        span.is_possible().then_some(span)
     }
 }
 
-pub(super) struct KeyFile {
+pub(crate) struct IndexFile {
     file: SharedFile,
     bytes: u64,
     identity: u32,
 }
 
-impl KeyFile {
+impl IndexFile {
     pub fn open(disk: &dyn Disk, dir: &Path, topic_id: Uuid, span: &Span, mode: OpenMode) -> io::Result<Self> {
         let identity = crc32c(format!("{VERSION} {topic_id} {} {}", span.name(), span.bytes).as_bytes());
         Ok(Self { file: disk.open(&dir.join(span.name()), mode)?, bytes: span.bytes, identity })
@@ -77,11 +115,14 @@ impl KeyFile {
     }
 
     /// The file is not synced, because a damaged one is built again.
-    pub fn write(&self, sorted: &[u64]) -> io::Result<()> {
+    pub fn write(&self, entries: &[u64]) -> io::Result<()> {
         let mut out = Vec::with_capacity(self.bytes as usize);
-        for number in 0..=sorted.len() / PAGE_ENTRIES {
+        for number in 0..=entries.len() / PAGE_ENTRIES {
             let start = out.len();
-            sorted[number * PAGE_ENTRIES..].iter().take(PAGE_ENTRIES).for_each(|entry| out.extend(entry.to_be_bytes()));
+            entries[number * PAGE_ENTRIES..]
+                .iter()
+                .take(PAGE_ENTRIES)
+                .for_each(|entry| out.extend(entry.to_be_bytes()));
             out.extend(self.checksum(number as u64, &out[start..]));
         }
         self.file.write_all_at(&[IoSlice::new(&out)], 0)
@@ -95,7 +136,11 @@ impl KeyFile {
         Ok(entries.as_chunks().0.iter().map(|entry| u64::from_be_bytes(*entry)).collect())
     }
 
-    /// Returns the first `count_max` entries in a range.
+    pub fn read_all(&self) -> io::Result<Vec<u64>> {
+        self.find(&(0..=u64::MAX), usize::MAX)
+    }
+
+    /// Returns the first `count_max` entries in a range, if they are sorted.
     pub fn find(&self, wanted: &RangeInclusive<u64>, count_max: usize) -> io::Result<Vec<u64>> {
         let last = self.bytes / PAGE_BYTES;
         let (mut first, mut limit, mut found) = (0, if *wanted.start() == 0 { 0 } else { last }, Vec::new());
