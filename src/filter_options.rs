@@ -19,7 +19,7 @@ pub(crate) struct QueryOptions {
     /// Decode Avro and Protobuf with the schemas in this topic of a registry, such as _schemas
     #[arg(long, value_name = "TOPIC")]
     pub schemas_topic: Option<String>,
-    /// Decode the values as cbor, senml or sparkplug
+    /// Decode the values as json, cbor, influx, senml or sparkplug; none ignores the topic's settings [default: its tidemark.payload]
     #[arg(long, value_name = "FORMAT")]
     payload: Option<String>,
     /// Decode the values as Protobuf with this .proto file
@@ -32,18 +32,26 @@ pub(crate) struct QueryOptions {
 
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct SummaryOptions {
-    /// One row for each window of this length, such as 1m; --select then takes COUNT, SUM, MIN, MAX, AVG, FIRST and LAST
+    /// One row for each window of this length, such as 1m, 1d or 1mo; --select then takes COUNT, SUM, MIN, MAX, AVG, FIRST, LAST,
+    /// INCREASE, MEDIAN and PERCENTILE
     #[arg(long, value_name = "SPAN")]
-    window: Option<String>,
+    pub window: Option<String>,
     /// One row for each value of these columns, such as "key" or "value.hall, value.line"
     #[arg(long, value_name = "COLUMNS", allow_hyphen_values = true)]
     group_by: Option<String>,
-    /// The time that decides the window, such as value.at [default: timestamp]
+    /// The time that decides the window, such as value.at; timestamp also counts for ranges [default: the topic's
+    /// tidemark.payload.time, or timestamp]
     #[arg(long, value_name = "COLUMN")]
     time: Option<String>,
     /// How long a window of a route or of `consume --follow` waits for further records [default: 10s]
     #[arg(long, value_name = "SPAN")]
     grace: Option<String>,
+    /// What such a window does with a record that comes after it has closed: skip it, or correct its row [default: skip]
+    #[arg(long, value_name = "ACTION")]
+    pub late: Option<String>,
+    /// The zone of days and months, and of dates that name none, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    time_zone: Option<String>,
 }
 
 impl QueryOptions {
@@ -56,6 +64,8 @@ impl QueryOptions {
             "group-by" => summary.group_by.as_ref(),
             "time" => summary.time.as_ref(),
             "grace" => summary.grace.as_ref(),
+            "late" => summary.late.as_ref(),
+            "time-zone" => summary.time_zone.as_ref(),
             "payload" => self.payload.as_ref(),
             "proto" => proto.as_ref(),
             "proto-message" => self.proto_message.as_ref(),
@@ -63,6 +73,11 @@ impl QueryOptions {
         });
         Ok(Query::from_clauses(clauses)?)
     }
+}
+
+/// Whether a setting has the name of a `.proto` file. The text of one has a message in braces.
+pub(crate) fn names_proto_file(value: &str) -> bool {
+    !value.is_empty() && !value.contains('{')
 }
 
 /// Reads a `.proto` file with its imports, which are looked for in its folder and then in those above it.

@@ -44,6 +44,7 @@ mod time;
 mod topic;
 mod txn;
 mod user;
+mod written_position;
 
 use std::process::ExitCode;
 

@@ -17,6 +17,7 @@ use crate::{
     reading::{Limits, Range, Read, Request, remote},
     separator::Separator,
     time,
+    written_position::WrittenPosition,
 };
 
 const EXAMPLES: &str = "\
@@ -40,7 +41,8 @@ A position is earliest, latest, an offset, a date (2026-11-23T10:00:00Z or 2026-
 seconds since 1970), now, or a time ago (1h30m, -1h30m, 2d). --from is inclusive and --to is exclusive, and latest is the end \
 of the log when the command starts. --from TIME alone starts at the first record of that time or later. A range that \
 ends at a time selects by each record's timestamp, even if the timestamps are out of order. Partitions are merged by \
-timestamp, except that --follow prints records as they arrive.
+timestamp, except that --follow prints records as they arrive. If the topic has the setting tidemark.payload.time, --from and \
+--to select each record by that time.
 
 --select replaces each value by a JSON object with the columns. --max and --last count the records that match --where.
 
@@ -67,10 +69,10 @@ pub(crate) struct Consume {
     topics: Vec<String>,
     /// Where to start [default: earliest, or latest with --follow]; with --group or --queue, only for a new one
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-    from: Option<Position>,
+    from: Option<WrittenPosition>,
     /// Where to end, exclusive [default: latest, with --follow: never]
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true, conflicts_with = "group")]
-    to: Option<Position>,
+    to: Option<WrittenPosition>,
     /// Keep waiting for new records
     #[arg(long, short = 'F')]
     follow: bool,
@@ -122,7 +124,9 @@ pub(crate) struct Consume {
 
 impl Consume {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        if self.follow && matches!(self.to, Some(Position::Latest | Position::Earliest)) {
+        if self.follow
+            && self.to.as_ref().is_some_and(|to| matches!(to.position, Position::Latest | Position::Earliest))
+        {
             return Err(Failure::new("--follow continues past the latest record, so --to must be an offset or a time"));
         }
         // The reader warns if an older broker keeps the gaps of a copy from it.
@@ -131,13 +135,14 @@ impl Consume {
     }
 
     async fn consume(self) -> Result<(), Failure> {
-        let (query, membership) =
-            (self.filter.query.query(&self.summary)?, self.membership.config(self.from, self.isolation())?);
+        let query = self.filter.query.query(&self.summary)?;
+        let from = self.from.as_ref().map(|from| from.of(&query));
+        let membership = self.membership.config(from, self.isolation())?;
         let (is_shared, schemas) = (membership.is_some() || self.queue.is_some(), self.filter.location()?);
         self.check(&query, is_shared)?;
         let (client, topic) = (self.bootstrap.client().await?, self.topics.first().map_or("", String::as_str));
         let (mut request, mut printer) = (
-            Request::new(topic, self.range(), &query),
+            Request::new(topic, self.range(&query), &query),
             Printer::new(self.output_format(), self.null.clone(), self.max),
         );
         request.max = self.max;
@@ -152,8 +157,9 @@ impl Consume {
             .await;
             return printer.finish(result, self.allow_missed);
         }
-        let mut printer =
-            printer.with_filter(Read::new(client.clone(), request, schemas, Limits::OF_COMMAND)?.filter(true));
+        let mut read = Read::new(client.clone(), request, schemas, Limits::OF_COMMAND)?;
+        read.join_topics(&self.topics).await?;
+        let mut printer = printer.with_filter(read.filter(true));
         let result = match membership {
             Some(config) => share(client, &self.topics, config, &mut printer).await,
             None => {
@@ -161,7 +167,7 @@ impl Consume {
                     client,
                     self.queue.as_deref().unwrap_or_default(),
                     &self.topics,
-                    (self.from, self.max),
+                    (from, self.max),
                     &mut printer,
                 )
                 .await
@@ -197,13 +203,13 @@ impl Consume {
         })
     }
 
-    fn range(&self) -> Range {
+    fn range(&self, query: &Query) -> Range {
         let now_ms = time::now_ms();
         let default_from = if self.follow && self.last.is_none() { Bound::Latest } else { Bound::Earliest };
         Range {
             partitions: self.partition.clone(),
-            from: self.from.map_or(default_from, |from| from.bound(now_ms)).into(),
-            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)).into(),
+            from: self.from.as_ref().map_or(default_from, |from| from.bound(query, now_ms)).into(),
+            to: self.to.as_ref().map_or(Bound::Latest, |to| to.bound(query, now_ms)).into(),
             follows: self.follow,
             last: self.last,
             is_reversed: self.reverse,

@@ -4,6 +4,10 @@ use std::{
     collections::{BTreeMap, HashMap},
     io::{self, IsTerminal, Write},
     path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -18,8 +22,9 @@ use tidemark_export::{
     local::LocalFiles,
     stored::StoredFiles,
 };
+use tidemark_query::Query;
 use tidemark_store::{SharedStore, is_url};
-use tidemark_table::{ExportConfig, Format, sample_size};
+use tidemark_table::{ExportConfig, Format, is_pattern, sample_size};
 
 use super::{
     Meter,
@@ -32,11 +37,12 @@ use crate::{
     failure::Failure,
     filter_options::{FilterOptions, SummaryOptions},
     logging, output,
-    position::{Position, looks_like_time},
+    position::Position,
     reading::{Limits, Range, Read, Request, TableOptions, remote},
     signals,
     store::StoreOptions,
     time,
+    written_position::WrittenPosition,
 };
 
 /// The default of `--every`.
@@ -53,10 +59,12 @@ Examples:
   tidemark export '*.sensors' --output s3://lake/sensors --follow        the same in a bucket
   tidemark export state --latest --output state.csv          the latest value of each key
   tidemark export sensors --window 1h --group-by key --select \"AVG(value.t) AS t, COUNT(*) AS n\"
+  tidemark export '*.meters' --from 2026-10-01 --to 2026-11-01 --window 1d --time-zone Europe/Berlin --group-by key --select \"INCREASE(value.kwh) AS kwh\"
 
 The table has the committed records up to the end of each partition at the start. Its columns are _topic, _partition, \
 _offset, _timestamp, _key, the fields of the values, and _raw. A record that does not fit them has its whole value in _raw, \
-and is counted. A file appears only when it is complete. Positions are written as for `tidemark consume`.
+and is counted. A file appears only when it is complete. Positions are written as for `tidemark consume`. If a topic has \
+the setting tidemark.payload.time, ranges, windows and --latest use that time, and the column _time has it.
 
 With --json, a line per file:
   {\"file\":\"sensors.parquet\",\"bytes\":61234,\"rows\":10000,\"misfits\":0,\"unreadable\":0,\"undecoded\":0,\"keyless\":0,\
@@ -76,10 +84,10 @@ pub(crate) struct ExportCommand {
     format: Option<Format>,
     /// Where to start [default: earliest]
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-    from: Option<Position>,
+    from: Option<WrittenPosition>,
     /// Where to end, exclusive [default: latest]
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-    to: Option<Position>,
+    to: Option<WrittenPosition>,
     /// Only this partition; may be repeated
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
@@ -142,7 +150,8 @@ impl ExportCommand {
         let directory =
             path.filter(|path| store.is_some() || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
         let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?);
-        let (client, mut request) = (self.bootstrap.client().await?, Request::new(&self.topic, self.range(), &query));
+        let (client, mut request) =
+            (self.bootstrap.client().await?, Request::new(&self.topic, self.range(&query), &query));
         request.table = Some(TableOptions {
             format: format!("{format:?}"),
             is_latest: self.latest,
@@ -151,14 +160,22 @@ impl ExportCommand {
             allows_missed: self.allow_missed,
             has_exact_text: self.exact_text,
         });
+        let has_left_out = Arc::<AtomicBool>::default();
         let work = async {
             let Some(directory) = directory else {
                 return self.export_table(client, request, path, &destination).await;
             };
             let read = Read::new(client, request, self.filter.location()?, Limits::OF_COMMAND)?;
             match store {
-                Some(store) => self.export_incrementally(read, directory, StoredFiles::open(store)).await,
-                None => self.export_incrementally(read, directory, async { LocalFiles::open(directory) }).await,
+                Some(store) => {
+                    self.export_incrementally(read, (directory, has_left_out.clone()), StoredFiles::open(store)).await
+                }
+                None => {
+                    self.export_incrementally(read, (directory, has_left_out.clone()), async {
+                        LocalFiles::open(directory)
+                    })
+                    .await
+                }
             }
         };
         // A signal drops the work, which deletes the unfinished file.
@@ -166,6 +183,7 @@ impl ExportCommand {
         tokio::select! {
             result = work => result,
             _ = stopped.wait_for(|stopped| *stopped) => match self.follow {
+                true if has_left_out.load(Relaxed) => Err(Failure::new("the files lack the records that were named above")),
                 true => Ok(()),
                 false => Err(Failure::new("the export was interrupted, so it is not complete")),
             },
@@ -194,7 +212,8 @@ impl ExportCommand {
 
     /// Returns the format, after checking that the options fit the kind of output.
     fn format(&self, path: Option<&Path>, is_directory: bool) -> Result<Format, Failure> {
-        let begins_anywhere = matches!(self.from, Some(Position::Latest | Position::Offset(_)));
+        let begins_anywhere =
+            self.from.as_ref().is_some_and(|from| matches!(from.position, Position::Latest | Position::Offset(_)));
         let conflicts = [
             (self.follow && !is_directory, "--follow needs a directory, such as --output lake/"),
             (
@@ -216,12 +235,6 @@ impl ExportCommand {
         if let Some((_, conflict)) = conflicts.into_iter().find(|(holds, _)| *holds) {
             return Err(Failure::new(conflict));
         }
-        if let Some(offset) = [self.from, self.to].into_iter().find_map(|position| match position {
-            Some(Position::Offset(offset)) => Some(offset).filter(|offset| looks_like_time(*offset)),
-            _ => None,
-        }) {
-            output::note(&format!("{offset} may be an offset or a time; a time is written @{offset}"));
-        }
         match (self.format, path) {
             _ if is_directory => Ok(Format::Parquet),
             (Some(Format::Parquet), None) if io::stdout().is_terminal() => {
@@ -236,12 +249,12 @@ impl ExportCommand {
         }
     }
 
-    fn range(&self) -> Range {
+    fn range(&self, query: &Query) -> Range {
         let now_ms = time::now_ms();
         Range {
             partitions: self.partition.clone(),
-            from: self.from.map_or(Bound::Earliest, |from| from.bound(now_ms)).into(),
-            to: self.to.map_or(Bound::Latest, |to| to.bound(now_ms)).into(),
+            from: self.from.as_ref().map_or(Bound::Earliest, |from| from.bound(query, now_ms)).into(),
+            to: self.to.as_ref().map_or(Bound::Latest, |to| to.bound(query, now_ms)).into(),
             follows: false,
             last: None,
             is_reversed: false,
@@ -272,11 +285,12 @@ impl ExportCommand {
     async fn export_incrementally(
         &self,
         read: Read,
-        path: &Path,
+        (path, has_left_out): (&Path, Arc<AtomicBool>),
         open: impl Future<Output = Result<impl Files, Failure>>,
     ) -> Result<(), Failure> {
-        let (client, config) =
-            (read.client.clone(), ExportConfig { bytes_max: FILE_BYTES, ..read.export_config(true)? });
+        let client = read.client.clone();
+        let passes_missed = self.follow && is_pattern(&self.topic);
+        let config = ExportConfig { bytes_max: FILE_BYTES, passes_missed, ..read.export_config(true)? };
         let [condition, columns] = config.query.texts();
         let schemas = config.schemas.as_ref().map(|_| "");
         let uncommitted = self.read_uncommitted.then_some("");
@@ -287,6 +301,7 @@ impl ExportCommand {
             ("--proto", proto),
             ("--where", condition),
             ("--select", columns),
+            ("--time-zone", config.query.clauses().get("time-zone")),
             ("schemas", schemas),
             ("--read-uncommitted", uncommitted),
         ];
@@ -303,6 +318,8 @@ impl ExportCommand {
             files,
             report: Box::new(move |offsets| Box::new(Round { meter: Meter::new(offsets, true), prints_json })),
             passed: HashMap::new(),
+            stuck: HashMap::new(),
+            has_left_out,
         };
         let every = self.every.unwrap_or(if self.url().is_some() { STORE_INTERVAL } else { INTERVAL });
         let after_failure = if self.url().is_some() { every.min(INTERVAL) } else { every };

@@ -2,26 +2,29 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    io::{self, Write},
     path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use tidemark_client::{Bound, Client, MissCause, Missed, Position, TopicReaderConfig};
-use tidemark_table::{Export, ExportConfig, Part, Shape, TableRange, sample, topics_matching};
+use tidemark_client::{Bound, Client, Position, TopicReaderConfig};
+use tidemark_table::{ExportConfig, Part, TableRange, glance, topics_matching};
 use tokio::time::Instant;
 
 use super::{
-    draft::failed,
-    files::{Files, OWN_FOLDER, Place, Published, Settings, VERSION, folder_of, name_and_id},
+    files::{Files, OWN_FOLDER, Place, Settings, VERSION, folder_of, name_and_id},
+    part::{Round, Stop},
 };
 use crate::{failure::Failure, reading::held_back_notes, time};
 
 /// The size at which a file ends.
 pub const FILE_BYTES: u64 = 64 << 20;
-/// While no record matches, a file without rows keeps the position this often.
-const EMPTY_FILE_INTERVAL: Duration = Duration::from_secs(3600);
+/// A topic that stays behind is named again after this time.
+const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 /// How many topics are looked up at once.
 const LOOKUPS_MAX: usize = 8;
 
@@ -47,56 +50,129 @@ pub struct Directory<F> {
     pub report: Box<dyn Fn(u64) -> Box<dyn Report> + Send + Sync>,
     /// For the next file of a partition: how far nothing has matched, and since when.
     pub passed: HashMap<String, (Position, Instant)>,
+    /// When each topic was last named because it cannot be exported. With `config.passes_missed`, that ends no round.
+    pub stuck: HashMap<String, Instant>,
+    /// Whether it has passed missed records that the user has not allowed.
+    pub has_left_out: Arc<AtomicBool>,
 }
 
 impl<F: Files> Directory<F> {
     /// Exports what is new. A first round leaves nothing for later ones.
     pub async fn round(&mut self, is_first: bool) -> Result<(), Failure> {
-        let topics = topics_matching(&self.client, &self.pattern).await?;
-        loop {
-            let (number, known) = self.files.settings().await?;
-            let from_ms = self.agree(known.as_ref())?;
-            let from = from_ms.filter(|_| known.is_none()).map_or(Bound::Earliest, Bound::Timestamp);
-            let config = TopicReaderConfig { from, ..self.range.clone() };
-            let mut range = TableRange::resolve(&self.client, &topics, &config).await?;
-            let mut settings = known.clone().unwrap_or_else(|| self.first_settings(from_ms, &range));
-            let starts = self.resume(&mut range, &settings).await?;
-            let meter = (self.report)(range.offsets());
-            if is_first && matches!(self.range.from, Bound::Timestamp(ms) if Some(ms) != from_ms) {
-                let start = from_ms.map_or("the earliest record".to_owned(), time::format);
-                meter.note(&format!("--from counts only in the first export into a directory, which began at {start}"));
-            }
-            held_back_notes(&range).filter(|_| is_first).for_each(|note| meter.note(&note));
-            let progress = |records| meter.sampled(records);
-            let columns = sample(&self.client, &self.config, &range, settings.columns.as_ref(), &progress).await?;
-            if range.offsets() > 0 {
-                settings.columns = Some(columns.clone());
-            }
-            if known.as_ref() != Some(&settings) && !self.files.add_settings(number + 1, &settings).await? {
-                continue;
-            }
-            if known.is_none() && starts.iter().any(|start| *start > 0) {
-                let own = self.files.path(OWN_FOLDER);
-                meter.note(&format!(
-                    "warning: {} was missing, so new files may have other columns than the old ones",
-                    own.display()
-                ));
-            }
-            columns
-                .changes_since(&known.and_then(|known| known.columns).unwrap_or_default())
-                .iter()
-                .for_each(|note| meter.note(note));
-            let (mut done, mut result) = (0, Ok(()));
-            for (part, start) in range.parts.iter().zip(starts) {
-                match self.export_part((&range, &columns), (part.clone(), start), (&*meter, done), is_first).await {
-                    Err(failure) if failure.is_temporary() => return result.and(Err(failure)),
+        let mut topics = topics_matching(&self.client, &self.pattern).await?;
+        let config =
+            ExportConfig { query: self.config.query.for_topics(&self.client, &topics).await?, ..self.config.clone() };
+        'round: loop {
+            let Some((mut round, starts)) = self.begin(&mut topics, config.clone(), is_first).await? else { continue };
+            let mut result = Ok(());
+            for (part, start) in round.range.parts.clone().into_iter().zip(starts) {
+                match self.export_part(&mut round, part.clone(), start).await {
+                    Ok(()) => {}
+                    Err(Stop::Overtaken) => continue 'round,
+                    Err(Stop::Topic(failure) | Stop::Output(failure)) if failure.is_temporary() => {
+                        return result.and(Err(failure));
+                    }
+                    Err(Stop::Topic(failure)) if config.passes_missed => {
+                        self.warn(&*round.meter, &part.topic, &failure)
+                    }
                     // A problem of one site must not hold back the others.
-                    exported => result = result.and(exported),
+                    Err(Stop::Topic(failure) | Stop::Output(failure)) => result = result.and(Err(failure)),
                 }
-                done += part.offsets();
+                round.done += part.offsets();
             }
             return result;
         }
+    }
+
+    /// Returns a round with the start of each part's next file, unless another export has changed the settings meanwhile.
+    async fn begin(
+        &mut self,
+        topics: &mut Vec<String>,
+        config: ExportConfig,
+        is_first: bool,
+    ) -> Result<Option<(Round, Vec<i64>)>, Failure> {
+        let (number, known) = self.files.settings().await?;
+        let from_ms = self.agree(known.as_ref())?;
+        let from = from_ms.filter(|_| known.is_none()).map_or(Bound::Earliest, Bound::Timestamp);
+        let mut range = self.resolve(topics, &TopicReaderConfig { from, ..self.range.clone() }, &config).await?;
+        let mut settings = known.clone().unwrap_or_else(|| self.first_settings(from_ms, &range));
+        let starts = self.resume(&mut range, &settings).await?;
+        let meter = (self.report)(range.offsets());
+        if is_first && matches!(self.range.from, Bound::Timestamp(ms) if Some(ms) != from_ms) {
+            let start = from_ms.map_or("the earliest record".to_owned(), time::format);
+            meter.note(&format!("--from counts only in the first export into a directory, which began at {start}"));
+        }
+        held_back_notes(&range).filter(|_| is_first).for_each(|note| meter.note(&note));
+        let old = settings.clone();
+        // The first types are kept for good, so all partitions have a say in them. Later, each file adds its own columns.
+        if range.offsets() > 0 && (settings.columns.is_none() || config.has_large_sample()) {
+            let progress = |records| meter.sampled(records);
+            settings.columns = Some(glance(&self.client, &config, &range, settings.columns.as_ref(), &progress).await?);
+        }
+        let mut round = Round { config, range, settings: old, number, meter, done: 0, is_first };
+        if !self.change_settings(&mut round, settings).await? {
+            return Ok(None);
+        }
+        if known.is_none() && starts.iter().any(|start| *start > 0) {
+            let own = self.files.path(OWN_FOLDER);
+            round.meter.note(&format!(
+                "warning: {} was missing, so new files may have other columns than the old ones",
+                own.display()
+            ));
+        }
+        Ok(Some((round, starts)))
+    }
+
+    /// With `config.passes_missed`, it drops the topics that cannot be read, such as one that was deleted a moment ago.
+    async fn resolve(
+        &mut self,
+        topics: &mut Vec<String>,
+        bounds: &TopicReaderConfig,
+        config: &ExportConfig,
+    ) -> Result<TableRange, Failure> {
+        let client = self.client.clone();
+        let resolve = async |topics: &[String]| -> Result<TableRange, Failure> {
+            let mut range = TableRange::resolve_for(&client, topics, bounds, &config.query).await?;
+            range.seek(&client, config).await?;
+            Ok(range)
+        };
+        match resolve(topics).await {
+            Err(failure) if config.passes_missed && !failure.is_temporary() => {}
+            resolved => return resolved,
+        }
+        for topic in std::mem::take(topics) {
+            match resolve(std::slice::from_ref(&topic)).await {
+                Ok(_) => topics.push(topic),
+                Err(failure) => self.warn(&*(self.report)(0), &topic, &failure),
+            }
+        }
+        resolve(topics).await
+    }
+
+    fn warn(&mut self, meter: &dyn Report, topic: &str, failure: &Failure) {
+        self.has_left_out.store(true, Relaxed);
+        if self.stuck.get(topic).is_none_or(|named| named.elapsed() >= WARNING_INTERVAL) {
+            self.stuck.insert(topic.to_owned(), Instant::now());
+            meter.note(&format!("warning: topic {topic} stays behind, and the others go on: {failure}"));
+        }
+    }
+
+    /// Returns false if another export has been faster.
+    pub(crate) async fn change_settings(&mut self, round: &mut Round, settings: Settings) -> Result<bool, Failure> {
+        if round.number > 0 && settings == round.settings {
+            return Ok(true);
+        } else if !self.files.add_settings(round.number + 1, &settings).await? {
+            return Ok(false);
+        }
+        let old = std::mem::replace(&mut round.settings, settings).columns.unwrap_or_default();
+        round.number += 1;
+        round
+            .settings
+            .columns
+            .iter()
+            .flat_map(|columns| columns.changes_since(&old))
+            .for_each(|note| round.meter.note(&note));
+        Ok(true)
     }
 
     fn first_settings(&self, from_ms: Option<i64>, range: &TableRange) -> Settings {
@@ -104,7 +180,14 @@ impl<F: Files> Directory<F> {
         for part in &range.parts {
             starts.entry(name_and_id(part)).or_default().insert(part.partition, part.start.offset);
         }
-        Settings { version: VERSION, options: self.options.clone(), from_ms, starts, columns: None }
+        Settings {
+            version: VERSION,
+            options: self.options.clone(),
+            from_ms,
+            starts,
+            columns: None,
+            births: BTreeMap::new(),
+        }
     }
 
     /// Returns the time at which the first export began, after checking that the options are still the same.
@@ -144,87 +227,4 @@ impl<F: Files> Directory<F> {
         }
         Ok(starts)
     }
-
-    async fn export_part(
-        &mut self,
-        (range, shape): (&TableRange, &Shape),
-        (mut part, mut start): (Part, i64),
-        (meter, done): (&dyn Report, u64),
-        is_first: bool,
-    ) -> Result<(), Failure> {
-        let (folder, first_offset) = (folder_of(&part)?, part.start.offset);
-        let directory = self.files.path(&folder);
-        // A start beyond the end is read too: another export may be ahead, or the log has lost records.
-        while part.start.offset != part.end {
-            let place = Place { folder: &folder, partition: part.partition, start };
-            let (path, mut draft) = (self.files.path(&place.name()), self.files.draft()?);
-            let mut export =
-                Export::new(self.client.clone(), self.config.clone(), range.with_parts(vec![part.clone()]), shape)?;
-            let before = done + part.start.offset.abs_diff(first_offset);
-            let copied = copy(&mut export, &mut draft, |offsets| meter.exported(before + offsets), failed(&path)).await;
-            let is_rewritten = |missed: &&Missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap);
-            if let Some(missed) = export.report.missed.iter().find(is_rewritten) {
-                let (directory, partition, offset) = (directory.display(), part.partition, missed.offsets.start);
-                return Err(Failure::new(missed).next(match missed.cause {
-                    MissCause::Truncated => format!(
-                        "move the files of partition {partition} that have offsets from {offset} on out of {directory}, and export \
-                         again; a file's name has its partition and first offset"
-                    ),
-                    _ => format!("move {directory} away to export the topic again"),
-                }));
-            }
-            let bytes = copied?;
-            let next = export.cursor().and_then(|cursor| cursor.position(part.partition));
-            let Some(next) = next.filter(|next| next.offset > part.start.offset) else { break };
-            let since = self.passed.remove(&place.name()).map_or_else(Instant::now, |(_, since)| since);
-            let (mut notes, is_plain) =
-                (export.report.notes(&self.config.query), export.report.counts().iter().all(|(_, count)| *count == 0));
-            if is_plain && !is_first && since.elapsed() < EMPTY_FILE_INTERVAL {
-                self.passed.insert(place.name(), (next, since));
-                break;
-            }
-            if self.files.is_recreated(&folder).await? {
-                let lost = "records that the old topic got after its last file are lost";
-                notes.push(format!(
-                    "topic {} was deleted and created again, unless another cluster also exports here; {lost}",
-                    part.topic
-                ));
-            }
-            part.start = match self.files.publish(draft, place, next).await {
-                Ok(Published::Own) => {
-                    notes.iter().for_each(|note| meter.note(&format!("{}: {note}", path.display())));
-                    meter.published(&path, &export.report.counts(), bytes)?;
-                    next
-                }
-                Ok(Published::Other(end)) => end,
-                // The store may have the file all the same, and then no later run would mention what it lacks.
-                Err(failure) if failure.is_temporary() => {
-                    notes.iter().for_each(|note| meter.note(&format!("{}, if it was stored: {note}", path.display())));
-                    return Err(failure);
-                }
-                Err(failure) => return Err(failure),
-            };
-            start = part.start.offset;
-            if start > part.end {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Writes all of an export, and returns its size.
-async fn copy(
-    export: &mut Export,
-    out: &mut dyn Write,
-    show: impl Fn(u64),
-    failed: impl Fn(io::Error) -> Failure,
-) -> Result<u64, Failure> {
-    let mut bytes = 0;
-    while let Some(piece) = export.next().await? {
-        out.write_all(&piece).map_err(&failed)?;
-        bytes += piece.len() as u64;
-        show(export.offsets_read());
-    }
-    out.flush().map(|()| bytes).map_err(failed)
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! TOPIC/TOPIC_ID/PARTITION-START.parquet    START is where the previous file ends, or 0; the footer says where this one does
 //! _tidemark/settings-NUMBER.json            the query, the starts and the columns; the highest number counts
+//! _tidemark/births-DIGEST.cbor.gz           the Sparkplug births of a topic, which the settings name
 //! ```
 //!
 //! No file is ever replaced, and each name follows from the files before it. Two exports therefore compete for the same name,
@@ -36,6 +37,9 @@ pub struct Settings {
     pub starts: BTreeMap<String, BTreeMap<i32, i64>>,
     /// The columns, once there were records to say which types they have.
     pub columns: Option<Shape>,
+    /// The file with the Sparkplug births of each topic, by its name and id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub births: BTreeMap<String, String>,
 }
 
 impl Settings {
@@ -74,6 +78,11 @@ pub trait Files {
 
     /// Returns false if another export has used the number.
     async fn add_settings(&mut self, number: u64, settings: &Settings) -> Result<bool, Failure>;
+
+    async fn read(&self, name: &str) -> Result<Vec<u8>, Failure>;
+
+    /// Adds a file whose name follows from its content, unless that exists.
+    async fn add(&self, name: &str, content: Vec<u8>) -> Result<(), Failure>;
 
     /// Returns where each partition with a file continues. `parts` are the topic's records since the first export began.
     async fn positions(&self, folder: &str, parts: &[Part]) -> Result<BTreeMap<i32, Position>, Failure>;

@@ -59,6 +59,15 @@ impl Files for LocalFiles {
         draft.write_all(&settings.to_json()?).and_then(|()| draft.publish(&path)).map_err(failed(&path))
     }
 
+    async fn read(&self, name: &str) -> Result<Vec<u8>, Failure> {
+        fs::read(self.path(name)).map_err(failed(&self.path(name)))
+    }
+
+    async fn add(&self, name: &str, content: Vec<u8>) -> Result<(), Failure> {
+        let (mut draft, path) = (self.draft()?, self.path(name));
+        draft.write_all(&content).and_then(|()| draft.publish(&path)).map(drop).map_err(failed(&path))
+    }
+
     async fn positions(&self, folder: &str, _: &[Part]) -> Result<BTreeMap<i32, Position>, Failure> {
         let directory = self.path(folder);
         let mut places: Vec<_> = names_in(&directory)?.iter().filter_map(|name| partition_and_start(name)).collect();

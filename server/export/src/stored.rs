@@ -157,6 +157,14 @@ impl Files for StoredFiles {
         Ok(other.is_none())
     }
 
+    async fn read(&self, name: &str) -> Result<Vec<u8>, Failure> {
+        Ok(self.get(name, None).await?.into())
+    }
+
+    async fn add(&self, name: &str, content: Vec<u8>) -> Result<(), Failure> {
+        self.create(name, content.into()).await.map(drop)
+    }
+
     async fn positions(&self, folder: &str, parts: &[Part]) -> Result<BTreeMap<i32, Position>, Failure> {
         let known = self.newest.lock().get(folder).cloned();
         let (is_listed, mut newest) = (known.is_some(), known.unwrap_or_default());

@@ -27,6 +27,7 @@ pub(super) async fn check_start(
     topic: &str,
     partitions: &[i32],
     config: &TopicReaderConfig,
+    is_by_payload: bool,
 ) -> Result<(LogStarts, Vec<String>), ClientError> {
     let mut notes = Vec::from_iter(
         config.is_reversed().then(|| "the range ends before it begins; swap --from and --to".to_owned()),
@@ -34,7 +35,9 @@ pub(super) async fn check_start(
     let mut starts = LogStarts::default();
     let other = match config.from {
         Bound::Offset(_) => OffsetSpec::Latest,
-        Bound::Timestamp(timestamp_ms) if config.last.is_none() => OffsetSpec::Timestamp(timestamp_ms.max(0)),
+        Bound::Timestamp(timestamp_ms) if config.last.is_none() && !is_by_payload => {
+            OffsetSpec::Timestamp(timestamp_ms.max(0))
+        }
         _ => return Ok((starts, notes)),
     };
     let list = |spec| list(client, topic, partitions, config, spec);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tidemark_client::{Bound, Client, Isolation, Order, TopicReaderConfig};
 use tidemark_query::{Clauses, Decoder, Query, RecordFilter, SchemaLocation, SchemaSource};
-use tidemark_table::ExportConfig;
+use tidemark_table::{ExportConfig, topics_matching};
 
 use super::Sink;
 use crate::failure::Failure;
@@ -92,7 +92,7 @@ pub struct Read {
     pub client: Client,
     pub(super) request: Request,
     pub(super) query: Arc<Query>,
-    schemas: Option<SchemaSource>,
+    pub(super) schemas: Option<SchemaSource>,
     limits: Limits,
 }
 
@@ -113,9 +113,19 @@ impl Read {
         Ok(Self { client, request, query, schemas, limits })
     }
 
-    pub async fn run(&self, sink: &mut dyn Sink) -> Result<(), Failure> {
+    /// Adds what these topics say about their records to the query.
+    pub async fn join_topics(&mut self, topics: &[String]) -> Result<(), Failure> {
+        self.query = self.query.for_topics(&self.client, topics).await?;
+        Ok(())
+    }
+
+    pub async fn run(mut self, sink: &mut dyn Sink) -> Result<(), Failure> {
+        let is_table = self.request.table.is_some();
+        let name = &self.request.topic;
+        let topics = if is_table { topics_matching(&self.client, name).await? } else { vec![name.clone()] };
+        self.join_topics(&topics).await?;
         match () {
-            () if self.request.table.is_some() => self.table(sink).await,
+            () if is_table => self.table(&topics, sink).await,
             () if !self.query.is_summary() => self.records(sink).await,
             () if self.request.range.follows => self.windows(sink).await,
             () => self.summary(sink).await,

@@ -1,25 +1,29 @@
 //! Reads the rows of a summary: exactly for a range, or window by window while the topic grows.
 
-use tidemark_client::Event;
+use std::collections::BTreeSet;
+
+use tidemark_client::{Client, Event};
 use tidemark_query::Follower;
-use tidemark_table::{Report, Summaries, SummaryStep, TableRange};
+use tidemark_table::{Corrected, Report, Summaries, SummaryStep, TableRange};
 
 use super::{Item, Read, Sink, held_back_notes, records::so_far};
 use crate::failure::Failure;
 
 impl Read {
     pub(super) async fn summary(&self, sink: &mut dyn Sink) -> Result<(), Failure> {
-        let range =
-            TableRange::resolve(&self.client, std::slice::from_ref(&self.request.topic), &self.reader_config()).await?;
-        sink.notes(held_back_notes(&range).collect()).await?;
+        let topics = std::slice::from_ref(&self.request.topic);
+        let range = TableRange::resolve_for(&self.client, topics, &self.reader_config(), &self.query).await?;
+        sink.notes(range.notes().iter().cloned().chain(held_back_notes(&range)).collect()).await?;
         let (offsets, mut left, mut report) =
             (range.offsets(), self.request.max.unwrap_or(u64::MAX), Report::default());
         let mut summaries = Summaries::new(self.client.clone(), self.export_config(false)?, range);
-        for steps in 1_u64.. {
+        let mut shown = 0;
+        loop {
             match summaries.step(&mut report).await? {
                 _ if left == 0 => break,
-                SummaryStep::Read if steps % 16_384 == 0 && summaries.offsets_read() < offsets => {
-                    sink.put(Item::Progress(summaries.offsets_read(), offsets)).await?
+                SummaryStep::Read if (shown + 16_384..offsets).contains(&summaries.offsets_read()) => {
+                    shown = summaries.offsets_read();
+                    sink.put(Item::Progress(shown, offsets)).await?
                 }
                 SummaryStep::Read => {}
                 SummaryStep::Row(row) => left -= sink.put(Item::Record(-1, row)).await.map(|()| 1)?,
@@ -33,13 +37,16 @@ impl Read {
     }
 
     pub(super) async fn windows(&self, sink: &mut dyn Sink) -> Result<(), Failure> {
-        let Some(filter) = self.filter(true) else { return Ok(()) };
-        let mut follower =
-            Follower::open(self.client.clone(), &self.request.topic, self.reader_config(), filter).await?;
+        let Some(mut filter) = self.filter(true) else { return Ok(()) };
+        let (client, topic) = (&self.client, &self.request.topic);
+        let config = filter.narrow(self.bounds(sink).await?);
+        let compacted = if self.query.corrects() { compacted_among(client, topic).await } else { BTreeSet::new() };
+        let follower = Follower::open(client.clone(), topic, config.clone(), filter).await?;
+        let mut corrected = Corrected::new(client.clone(), follower, &config, self.schemas.clone(), compacted);
         let (mut events, mut left, mut goes_on, mut noted) =
             (Vec::new(), self.request.max.unwrap_or(u64::MAX), true, 0);
         while goes_on && left > 0 {
-            goes_on = follower.step(&mut events).await?;
+            goes_on = corrected.step(&mut events).await?;
             for event in events.drain(..) {
                 match event {
                     _ if left == 0 => break,
@@ -49,14 +56,24 @@ impl Read {
                     Event::Missed(missed) => sink.put(Item::missed(&missed)).await?,
                 }
             }
-            if follower.is_caught_up() {
-                if follower.failures() > 2 * noted {
-                    noted = follower.failures();
-                    sink.notes(so_far(&follower.notes())).await?;
+            if corrected.follower.is_caught_up() {
+                if corrected.follower.failures() > 2 * noted {
+                    noted = corrected.follower.failures();
+                    sink.notes(so_far(&corrected.follower.notes())).await?;
                 }
                 sink.put(Item::Pause).await?;
             }
         }
-        sink.notes(follower.notes()).await
+        sink.notes(corrected.follower.notes()).await
     }
+}
+
+/// A user who may not see the settings is taken to read a topic that is not compacted.
+async fn compacted_among(client: &Client, topic: &str) -> BTreeSet<String> {
+    let policy = client.admin().describe_topic_configs(topic, &["cleanup.policy"]).await.unwrap_or_default();
+    policy
+        .into_iter()
+        .filter(|entry| entry.value.as_ref().is_some_and(|value| value.contains("compact")))
+        .map(|_| topic.to_owned())
+        .collect()
 }
