@@ -9,6 +9,7 @@ use tidemark_client::{
     wire::{
         edge::{INHERITED_PRIORITY, PRIORITY},
         lifetime::{RETENTION_MS, topic_rules},
+        payload,
     },
 };
 
@@ -37,6 +38,10 @@ const HOLD_BYTES: &str = "tidemark.hold.bytes";
 /// Returns whether a setting stays the target's own.
 pub(crate) fn is_target_setting(key: &str) -> bool {
     TARGET_SETTINGS.iter().any(|prefix| key.starts_with(prefix))
+}
+
+fn is_about_payloads(entry: &ConfigEntry) -> bool {
+    entry.source == ConfigSource::Topic && payload::KEYS.contains(&entry.name.as_str())
 }
 
 /// Returns whether a setting keeps records that its built-in value would remove.
@@ -123,9 +128,11 @@ impl TopicSettings {
         self.value("retention.ms").unwrap_or(RETENTION_MS.built_in)
     }
 
-    /// Returns the part that [`would_shorten`] needs of a source's former settings.
+    /// Returns the part of a source's former settings that [`would_shorten`] and [`Self::payload_changes`] need.
     pub fn into_policy(mut self) -> Self {
-        self.0.retain(|entry| [CLEANUP_POLICY, "retention.ms"].contains(&entry.name.as_str()));
+        self.0.retain(|entry| {
+            [CLEANUP_POLICY, "retention.ms"].contains(&entry.name.as_str()) || is_about_payloads(entry)
+        });
         self.0.shrink_to_fit();
         self
     }
@@ -147,7 +154,7 @@ impl TopicSettings {
     /// Returns the settings that an exact copy of this topic gets.
     pub fn mirrored(&self) -> BTreeMap<String, String> {
         self.select(|entry| match entry.source {
-            ConfigSource::Topic => !is_target_setting(&entry.name),
+            ConfigSource::Topic => !is_target_setting(&entry.name) || is_about_payloads(entry),
             ConfigSource::Default => false,
             // A copy would lose or refuse records without these, even if they come from the source's broker.
             _ => {
@@ -162,6 +169,27 @@ impl TopicSettings {
         self.select(|entry| entry.source == ConfigSource::Topic)
     }
 
+    /// Returns the settings with which the topic says what its records mean.
+    pub fn payloads(&self) -> BTreeMap<String, String> {
+        self.select(is_about_payloads)
+    }
+
+    /// Returns the changes that give a copy all of [`Self::payloads`] and no others. The copy of a source that has none
+    /// keeps those that somebody has chosen for it.
+    pub fn payload_changes(&self, former: Option<&Self>, copy: &Self) -> Vec<ConfigChange> {
+        let [wanted, present] = [self, copy].map(Self::payloads);
+        if wanted.is_empty() && former.is_none_or(|former| former.payloads() != present) {
+            return Vec::new();
+        }
+        let differing = payload::KEYS.into_iter().filter(|key| wanted.get(*key) != present.get(*key));
+        differing
+            .map(|key| ConfigChange {
+                name: key.to_owned(),
+                op: wanted.get(key).cloned().map_or(ConfigOp::Delete, ConfigOp::Set),
+            })
+            .collect()
+    }
+
     fn select(&self, is_wanted: fn(&ConfigEntry) -> bool) -> BTreeMap<String, String> {
         let wanted = self.0.iter().filter(|entry| is_wanted(entry));
         wanted.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
@@ -171,7 +199,7 @@ impl TopicSettings {
     /// batches may still be waiting at the source.
     fn changes_for(&self, former: Option<&Self>, copy: &Self) -> Vec<ConfigChange> {
         let (mirrored, overrides) = (self.mirrored(), copy.overrides());
-        let set = mirrored.iter().filter(|(key, value)| overrides.get(*key) != Some(*value));
+        let set = mirrored.iter().filter(|(key, value)| overrides.get(*key) != Some(*value) && !is_target_setting(key));
         let set = set.map(|(key, value)| (key, ConfigOp::Set(value.clone())));
         let removed = overrides.keys().filter(|key| !is_target_setting(key) && !mirrored.contains_key(*key));
         // A priority passes through a regional site, unless somebody has chosen one for the copy.
@@ -185,6 +213,7 @@ impl TopicSettings {
             .map(|(key, op)| ConfigChange { name: key.clone(), op })
             .filter(|change| !would_shorten(change, former, copy))
             .chain(priority.map(|op| ConfigChange { name: PRIORITY.to_owned(), op }))
+            .chain(self.payload_changes(former, copy))
             .collect()
     }
 
@@ -222,8 +251,11 @@ pub(crate) async fn alter(
     };
     let mut rejected = Vec::new();
     if !changes.is_empty() && rejection(changes).await?.is_some() {
-        for change in changes {
-            rejected.extend(rejection(std::slice::from_ref(change)).await?.map(|error| (change.name.clone(), error)));
+        let belong_together = |one: &ConfigChange, other: &ConfigChange| {
+            [one, other].iter().all(|change| payload::KEYS.contains(&change.name.as_str()))
+        };
+        for part in changes.chunk_by(belong_together) {
+            rejected.extend(rejection(part).await?.map(|error| (part[0].name.clone(), error)));
         }
     }
     let applied = changes.iter().filter(|change| rejected.iter().all(|(name, _)| *name != change.name));

@@ -11,17 +11,22 @@ use tidemark_assembly::{
 };
 use tidemark_client::wire::{
     edge::{BUDGETS, GOES_UP, PRIORITY},
+    payload::{PROTO, PayloadSettings},
     queue::DEAD_LETTER_TOPIC,
 };
 use tidemark_link::settings::{Document, check_label};
-use tidemark_query::Clauses;
+use tidemark_query::{Clauses, open_clock};
 use tidemark_server::metadata::topic_config::{GROUP_KEYS, TOPIC_KEYS, TopicKey, check_together, check_value};
 use toml::{
     Spanned,
     de::{DeTable, DeValue},
 };
 
-use crate::{failure::Failure, filter_options::read_proto, queue, quota};
+use crate::{
+    failure::Failure,
+    filter_options::{names_proto_file, read_proto},
+    queue, quota,
+};
 
 pub(super) type Values = BTreeMap<String, String>;
 pub(super) type Node<'a> = &'a Spanned<DeValue<'a>>;
@@ -127,7 +132,7 @@ fn add(document: &mut Document, (section, name): (&str, &str), node: Node<'_>, p
             document.select.insert(name.to_owned(), values);
             return Ok(());
         }
-        "topics" => check_topic(name).map_err(at(node)).and_then(|()| topic(node))?,
+        "topics" => check_topic(name).map_err(at(node)).and_then(|()| topic(node, path))?,
         "queues" if name.is_empty() => return Err(at(node)("a queue needs a name")),
         "queues" => queue(node)?,
         "users" => super::logins::user(name, node, path)?,
@@ -180,7 +185,7 @@ fn config(values: &mut Values, node: Node<'_>, prefix: &str, known: &[TopicKey])
     })
 }
 
-fn topic(table: Node<'_>) -> Result<Values, Mistake> {
+fn topic(table: Node<'_>, path: &Path) -> Result<Values, Mistake> {
     let mut values = Values::new();
     for (key, node) in fields(table, &["config", "mirror", "priority", PARTITIONS])? {
         match key {
@@ -198,6 +203,10 @@ fn topic(table: Node<'_>) -> Result<Values, Mistake> {
     if is(GOES_UP, "false") && is("tidemark.hold.until.mirrored", "true") {
         return Err(at(table)("a topic that is held until it is mirrored must go up, or it becomes full"));
     }
+    if let Some(proto) = values.get_mut(PROTO).filter(|value| names_proto_file(value)) {
+        *proto = read_proto(&path.parent().unwrap_or(path).join(&*proto)).map_err(at(table))?;
+    }
+    open_clock(&PayloadSettings::from_fn(|key| values.get(key).map(String::as_str))).map_err(at(table))?;
     check_together(&values).map(|()| values).map_err(at(table))
 }
 
@@ -215,7 +224,8 @@ fn queue(table: Node<'_>) -> Result<Values, Mistake> {
 }
 
 fn route(name: &str, table: Node<'_>, path: &Path) -> Result<Values, Mistake> {
-    let (nodes, mut values) = (fields(table, &[&routes::OWN_KEYS[..], &Clauses::NAMES].concat())?, Values::new());
+    let (nodes, mut values) =
+        (fields(table, &Vec::from_iter(routes::OWN_KEYS.into_iter().chain(Clauses::names())))?, Values::new());
     for (key, node) in &nodes {
         let value = text(node)?;
         let value = if *key == "proto" {

@@ -5,6 +5,7 @@ use std::{collections::HashMap, future::pending, time::Duration};
 use tidemark_client::{
     ClientError,
     admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigSource, NewTopic},
+    wire::payload,
 };
 use tokio::time::{Instant, sleep};
 
@@ -67,7 +68,18 @@ pub(super) fn initial(config: &FlowConfig, source: &TopicSettings) -> Vec<(Strin
         ConfigOp::Set(value) => Some((entry.name.clone(), value)),
         _ => None,
     };
-    source.0.iter().filter_map(set).collect()
+    source
+        .0
+        .iter()
+        .filter_map(set)
+        .chain(source.payloads().into_iter().filter(|_| copies_payload_settings(config)))
+        .collect()
+}
+
+/// The columns of a filter give other values than the source has.
+fn copies_payload_settings(config: &FlowConfig) -> bool {
+    config.filter.as_ref().is_none_or(|filter| filter.query.columns().is_none())
+        && config.excluded_settings.as_ref().is_none_or(|excluded| !excluded.matches(payload::FORMAT))
 }
 
 /// Returns the changes that an existing copy needs. Settings that the target does not know are left out.
@@ -87,7 +99,12 @@ pub(super) fn changes(
         };
         differs.then(|| ConfigChange { name: entry.name.clone(), op })
     };
-    source.0.iter().filter_map(change).filter(|change| !would_shorten(change, former, copy)).collect()
+    let mut changes: Vec<_> =
+        source.0.iter().filter_map(change).filter(|change| !would_shorten(change, former, copy)).collect();
+    if copies_payload_settings(config) && copy.value(payload::FORMAT).is_some() {
+        changes.extend(source.payload_changes(former, copy));
+    }
+    changes
 }
 
 /// Raises the built-in retention of a copy to that of its source, unless the flow excludes that or stays in its cluster.
