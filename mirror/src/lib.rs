@@ -84,7 +84,7 @@ pub use relay::{
     seek::{SeekOffset, seek},
 };
 pub use report::{Condition, Report, shown_time};
-pub use route::{RouteConfig, RouteProgress, RouteStatus, run_route, run_route_as_job};
+pub use route::{RouteConfig, RouteInput, RouteProgress, RouteStatus, run_route, run_route_as_job};
 pub use selection::{PatternError, Selection, TopicRule};
 pub use status::{CopyDetails, CopyStatus, findings, status, status_details};
 pub use store::{

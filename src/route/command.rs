@@ -61,11 +61,10 @@ impl Delete {
             .find(|route| route.name == self.name)
             .unwrap_or_default();
         client.admin().remove_route(&self.name).await.map_err(failed)?;
-        if let Some(window) =
-            known.options.iter().find(|option| option.name == "window").and_then(|option| time::span(&option.text).ok())
-        {
-            let start = match route::newest_row_ms(&client, &known.target).await {
-                Ok(Some(ms)) => format!("--start {}", time::format(ms + window.as_millis() as i64)),
+        if known.option("window").is_some() {
+            let newest_ms = route::newest_row_ms(&client, &known.target).await.ok().flatten();
+            let start = match newest_ms.and_then(|ms| route::end_of_window(|name| known.option(name), ms)) {
+                Some(ms) => format!("--start {}", time::format(ms)),
                 _ => "the same --start as this one".to_owned(),
             };
             output::note(&format!("its open windows got no rows; a route that continues it needs {start}"));

@@ -105,7 +105,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "completion logging report signals",
             "filter_options",
             "json",
-            "key_value output progress separator single_replicas table_options time",
+            "key_value output progress separator single_replicas table_options time written_position",
         ],
     ),
     (
@@ -387,6 +387,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
             "tidemark-client",
             "tidemark-properties",
             "tidemark-record",
+            "tidemark-table",
         ],
     ),
     ("mirror/link", &["tidemark-jobs", "tidemark-mirror", "tidemark-system", "tidemark-client", "tidemark-record"]),

@@ -30,18 +30,17 @@ pub(super) async fn routes(call: &Call) -> Result<Value, Problem> {
 
 pub(super) async fn create_route(call: &Call) -> Result<Value, Problem> {
     let (client, source, target) = (&call.bridge.session.client, call.required("from")?, call.required("to")?);
-    path::topic(source).and(path::topic(target))?;
-    let query = Query::from_clauses(Clauses::from_fn(|name| call.text(name)))?.endless()?;
-    let start: Position =
-        call.text("start").unwrap_or("earliest").parse().map_err(|cause| wrong_member(&format!("start: {cause}")))?;
-    let starts = route::starts(client, source, start.bound(call.bridge.now_ms())).await?;
-    let new = NewRoute {
+    path::topic(&source.replace('*', "x")).and(path::topic(target))?;
+    let query = Query::for_route(Clauses::from_fn(|name| call.text(name)), source)?;
+    let text = call.text("start").unwrap_or("earliest");
+    let start: Position = text.parse().map_err(|cause| wrong_member(&format!("start: {cause}")))?;
+    let mut new = NewRoute {
         name: call.name.clone(),
         source: source.to_owned(),
         target: target.to_owned(),
-        starts,
         ..route::with_query(&query, None)?
     };
+    route::set_start(client, &mut new, &query, start.in_zone(text, query.zone()).bound(call.bridge.now_ms())).await?;
     let created = route::add(client, &new, &query).await?;
     Ok(json!({"route": call.name, "from": source, "to": target, "created_target": created.is_some()}))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemark_client::{Client, Fetched};
-use tidemark_query::{Decoder, Query, RecordFilter, SchemaLocation};
+use tidemark_query::{Decoder, Query, RecordFilter, SchemaLocation, SchemaSource};
 use tidemark_record::dedup::STAMP_HEADER;
 use tokio::task::yield_now;
 
@@ -25,8 +25,12 @@ pub struct CopyFilter {
 
 impl CopyFilter {
     /// `source` reads the schemas. A `*` in the name of their topic stands for the topic of the record.
+    pub(crate) fn schemas(&self, source: &Client) -> Option<SchemaSource> {
+        self.schemas.as_ref().and_then(|schemas| schemas.open(source, "*").ok())
+    }
+
     pub(crate) fn open(&self, source: &Client) -> RecordFilter {
-        let schemas = self.schemas.as_ref().and_then(|schemas| schemas.open(source, "*").ok());
+        let schemas = self.schemas(source);
         RecordFilter::for_copying(
             self.query.clone(),
             Decoder::for_query(&self.query, source, schemas).map(Decoder::following),

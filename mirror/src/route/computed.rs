@@ -1,42 +1,40 @@
-//! Runs a route whose rows depend on several records, or that has several rows for one. A position alone cannot say how
-//! far such a route is, so each transaction has all rows up to a checkpoint, and that checkpoint.
+//! Runs a route whose rows depend on several records, that has several rows for one, or that reads many topics. A position
+//! alone cannot say how far such a route is, so each transaction has all rows up to a checkpoint, and that checkpoint.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemark_client::{
-    BatchProducer, Bound, Client, Compression, Cursor, Event, Isolation, MissCause, PartitionBatches, Position, Record,
-    TopicReaderConfig, partition_by_key,
+    BatchProducer, Client, Compression, Cursor, Event, Header, MissCause, wire::topic_pattern::is_pattern,
 };
-use tidemark_query::{FollowError, Follower};
-use tidemark_record::{BatchBuilder, dedup::STAMP_HEADER};
+use tidemark_query::FollowError;
+use tidemark_table::{Corrected, ExportError};
 use tokio::time::{Instant, sleep_until};
 
-use super::{RouteConfig, RouteProgress, RouteStatus, checkpoint::Checkpoint, runner::FETCH_BYTES};
-use crate::{
-    relay::{
-        batches::{build, rebuilt_bytes_max, record_bytes},
-        error::FlowError,
-        session::{Stop, stopped},
-    },
-    settings::TopicSettings,
+use super::{
+    RouteConfig, RouteProgress, RouteStatus,
+    checkpoint::Checkpoint,
+    input::Input,
+    rows::{Rows, batches},
+};
+use crate::relay::{
+    error::FlowError,
+    session::{Stop, stopped},
 };
 
 /// The shortest time between two commits, and between two updates of the status.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long progress without rows waits for its commit, which writes all open windows. A restart reads it again.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
-/// The size of the rows after which they are committed although more records wait.
-const ROWS_BYTES_MAX: usize = 4 << 20;
+/// The header that tells the copies from the topics of a pattern apart.
+const SOURCE_HEADER: &str = "source-topic";
 
 pub(super) struct Computed<'a> {
     route: &'a RouteConfig,
-    follower: Follower,
+    input: Input,
+    reader: Corrected,
     checkpoint: Checkpoint,
-    partitions: usize,
-    batch_bytes_max: usize,
-    /// The rows since the last commit, by the target's partition.
-    rows: BTreeMap<i32, Vec<Record>>,
-    rows_bytes: usize,
+    /// The rows since the last commit.
+    rows: Rows,
     committed: Instant,
     /// The next commit of rows waits for this, so that commits take a small part of the time.
     commit_pause: Duration,
@@ -49,40 +47,34 @@ impl From<FollowError> for FlowError {
     }
 }
 
+impl From<ExportError> for FlowError {
+    fn from(error: ExportError) -> Self {
+        Self::Conflict(format!("source: {error}"))
+    }
+}
+
 impl<'a> Computed<'a> {
-    /// The caller must have fenced the earlier runs.
-    pub async fn open(route: &'a RouteConfig, reader: Client, writer: &Client) -> Result<Self, FlowError> {
-        let (checkpoint, parts) = Checkpoint::read(writer, &route.state_topic).await?;
-        let stored: Cursor = match checkpoint.cursor.as_str() {
-            "" => (0..).zip(route.starts.iter().copied().map(Position::at)).collect(),
-            text => text.parse().map_err(|_| FollowError::State("its position is invalid".to_owned()))?,
-        };
-        let all = 0..reader.topic(&route.source).await?.partitions.len() as i32;
-        let config = TopicReaderConfig {
-            partitions: Some(all.clone().collect()),
-            from: Bound::Cursor(all.map(|index| (index, stored.position(index).unwrap_or(Position::at(0)))).collect()),
-            isolation: Isolation::ReadCommitted,
-            fetch_bytes: FETCH_BYTES as usize,
-            memory_bytes: 4 * FETCH_BYTES as usize,
-            ..TopicReaderConfig::default()
-        };
-        let mut follower = Follower::open(reader.clone(), &route.source, config, route.filter.open(&reader)).await?;
-        parts.iter().try_for_each(|(name, bytes)| follower.restore(name, bytes))?;
-        let partitions = writer.topic(&route.target).await?.partitions.len().max(1);
-        let batch_bytes_max =
-            TopicSettings::describe(&writer.admin(), &route.target).await?.batch_bytes_max().unwrap_or(usize::MAX);
-        let (committed, (rows, rows_bytes, commit_pause, has_warned)) = (Instant::now(), Default::default());
+    /// The caller must have fenced the earlier runs before it read the checkpoint.
+    pub async fn open(
+        route: &'a RouteConfig,
+        input: Input,
+        mut checkpoint: Checkpoint,
+        [reader, writer]: [&Client; 2],
+    ) -> Result<Self, FlowError> {
+        let mut reader = input.follow(route, reader, &checkpoint).await?;
+        for (name, bytes) in std::mem::take(&mut checkpoint.parts) {
+            reader.follower.restore(&name, &bytes)?;
+        }
+        let rows = Rows::for_target(writer, &route.target).await?;
         Ok(Self {
             route,
-            follower,
+            input,
+            reader,
             checkpoint,
-            partitions,
-            batch_bytes_max,
             rows,
-            rows_bytes,
-            committed,
-            commit_pause,
-            has_warned,
+            committed: Instant::now(),
+            commit_pause: Duration::ZERO,
+            has_warned: false,
         })
     }
 
@@ -93,16 +85,21 @@ impl<'a> Computed<'a> {
         progress: &RouteProgress,
         stop: &Stop,
     ) -> Result<(), FlowError> {
+        if is_pattern(&self.route.source) {
+            // A later run could not find the same first positions.
+            self.commit(producer).await?;
+        }
+        let mut events = Vec::new();
         // When something may have to be committed or shown.
-        let (mut events, mut due) = (Vec::new(), Some(Instant::now() + INTERVAL));
+        let mut due = Some(Instant::now() + INTERVAL);
         while !*stop.borrow() {
-            // A step that looks up schemas would begin again if it were interrupted.
-            let wake = due.filter(|_| self.follower.is_caught_up());
+            // A step that looks up schemas or corrects rows would begin again if it were interrupted.
+            let wake = due.filter(|_| self.reader.is_idle());
             let stepped = tokio::select! {
-                        biased;
-                        stepped = self.follower.step(&mut events) => stepped,
-                        () = async { sleep_until(wake.unwrap_or(self.committed)).await }, if wake.is_some() => Ok(true),
-                        () = stopped(stop) => break,
+                biased;
+                stepped = self.reader.step(&mut events) => stepped,
+                () = async { sleep_until(wake.unwrap_or(self.committed)).await }, if wake.is_some() => Ok(true),
+                () = stopped(stop) => break,
             };
             events.drain(..).for_each(|event| self.add(event));
             if let Err(error) = stepped {
@@ -111,8 +108,8 @@ impl<'a> Computed<'a> {
                 return Err(error.into());
             }
             let now = Instant::now();
-            let is_full = self.rows_bytes > ROWS_BYTES_MAX;
-            if !is_full && due.is_none_or(|due| now < due) {
+            let is_full = self.rows.is_full();
+            if !is_full && (self.reader.is_correcting() || due.is_none_or(|due| now < due)) {
                 due = due.into_iter().chain([now + INTERVAL]).min();
                 continue;
             }
@@ -129,21 +126,29 @@ impl<'a> Computed<'a> {
         self.commit(producer).await
     }
 
+    /// A topic that the creator may not read at the moment keeps its position.
+    fn cursors(&self) -> BTreeMap<Arc<str>, Cursor> {
+        let kept =
+            self.checkpoint.cursors.iter().filter(|(topic, _)| self.input.sources.forbidden.contains_key(&***topic));
+        kept.map(|(topic, cursor)| (topic.clone(), cursor.clone())).chain(self.reader.follower.cursors()).collect()
+    }
+
     fn has_changed(&self) -> bool {
-        !self.rows.is_empty() || self.follower.cursor().to_string() != self.checkpoint.cursor
+        !self.rows.is_empty() || self.checkpoint.is_new() || self.cursors() != self.checkpoint.cursors
     }
 
     fn add(&mut self, event: Event) {
         match event {
             Event::Record(partition, mut row) => {
-                row.headers.retain(|header| header.name != STAMP_HEADER);
-                let partition = match &row.key {
-                    Some(key) if partition < 0 => partition_by_key(key, self.partitions as i32),
-                    _ => partition.max(0) % self.partitions as i32,
-                };
-                self.rows_bytes += size_of::<Record>() + bytes_of(&row);
-                self.rows.entry(partition).or_default().push(row);
+                if let Some(topic) = self.reader.follower.last_topic().filter(|_| partition >= 0)
+                    && row.headers.iter().all(|header| header.name != SOURCE_HEADER)
+                {
+                    row.headers.push(Header { name: SOURCE_HEADER.into(), value: Some(topic.to_owned().into()) });
+                }
+                self.rows.add(partition, row);
             }
+            // A site's copy begins where the site's topic did.
+            Event::Missed(missed) if missed.precedes_first_record() && is_pattern(&self.route.source) => {}
             Event::Missed(missed) => {
                 tracing::warn!(route = self.route.name, "{missed}");
                 if matches!(missed.cause, MissCause::Deleted | MissCause::Gap) {
@@ -157,56 +162,53 @@ impl<'a> Computed<'a> {
         if !self.has_changed() {
             return Ok(());
         }
-        let (begun, mut writes) = (Instant::now(), Vec::new());
-        for (partition, rows) in std::mem::take(&mut self.rows) {
-            writes.push(batches((&self.route.target, partition), rows, (Compression::None, self.batch_bytes_max))?);
-        }
-        self.checkpoint.cursor = self.follower.cursor().to_string();
-        let state = self.checkpoint.records(self.follower.save(), producer.environment().now_ms());
+        let begun = Instant::now();
+        let mut writes = self.rows.take()?;
+        self.checkpoint.cursors = self.cursors();
+        let state =
+            self.checkpoint.records(&self.route.source, self.reader.follower.save(), producer.environment().now_ms());
         writes.push(batches((&self.route.state_topic, 0), state, (Compression::Lz4, usize::MAX))?);
         if let Some(rejection) = producer.write(writes).await?.into_iter().find_map(|outcome| outcome.rejection) {
             producer.abort().await?;
             return Err(FlowError::Conflict(format!("target: {rejection}")));
         }
         producer.commit().await?;
-        (self.rows_bytes, self.committed, self.commit_pause) =
-            (0, Instant::now(), (4 * begun.elapsed()).min(20 * INTERVAL));
+        self.committed = Instant::now();
+        self.commit_pause = (4 * begun.elapsed()).min(20 * INTERVAL);
         Ok(())
     }
 
     fn status(&mut self) -> RouteStatus {
-        let (cursor, notes, [late_records, records_without_room]) =
-            (self.follower.cursor(), self.follower.notes(), self.follower.left_out());
-        if self.follower.failures() > 0 && !std::mem::replace(&mut self.has_warned, true) {
+        let follower = &self.reader.follower;
+        let notes = [self.input.notes(self.route), follower.notes()].concat();
+        if follower.failures() > 0 && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(route = self.route.name, "{}", notes.join("; "));
         }
-        let positions = cursor.partitions().filter_map(|partition| Some(cursor.position(partition)?.offset)).collect();
+        let offsets = |cursor: Cursor| {
+            Vec::from_iter(cursor.partitions().filter_map(|index| Some(cursor.position(index)?.offset)))
+        };
+        let mut topics = Vec::from_iter(follower.cursors().into_iter().map(|(topic, cursor)| (topic, offsets(cursor))));
+        let positions = match is_pattern(&self.route.source) {
+            true => vec![
+                topics
+                    .iter()
+                    .flat_map(|(_, positions)| positions)
+                    .fold(0, |sum: i64, offset| sum.saturating_add(*offset)),
+            ],
+            false => topics.pop().map(|(_, positions)| positions).unwrap_or_default(),
+        };
+        let [late_records, records_without_room] = follower.left_out();
+        let problem = follower.problem().map(|problem| format!("{problem}; it reads the other partitions meanwhile"));
         let missed_offsets = self.checkpoint.missed_offsets;
-        RouteStatus { positions, notes, missed_offsets, late_records, records_without_room, ..RouteStatus::default() }
-    }
-}
-
-fn headers_of(record: &Record) -> impl ExactSizeIterator<Item = (&[u8], Option<&[u8]>)> + Clone {
-    record.headers.iter().map(|header| (&*header.name, header.value.as_deref()))
-}
-
-fn bytes_of(record: &Record) -> usize {
-    record_bytes(record.key.as_deref(), record.value.as_deref(), headers_of(record))
-}
-
-fn batches(
-    (topic, partition): (&str, i32),
-    records: Vec<Record>,
-    (codec, bytes_max): (Compression, usize),
-) -> Result<PartitionBatches, FlowError> {
-    let (mut full, mut builder) = (Vec::new(), BatchBuilder::new());
-    for record in records {
-        if builder.records_count() > 0 && builder.size_in_bytes() + bytes_of(&record) > rebuilt_bytes_max(bytes_max) {
-            full.push(std::mem::take(&mut builder));
+        RouteStatus {
+            positions,
+            topics,
+            problem,
+            notes,
+            missed_offsets,
+            late_records,
+            records_without_room,
+            stopped: None,
         }
-        builder.append(record.timestamp_ms, record.key.as_deref(), record.value.as_deref(), headers_of(&record));
     }
-    let built = full.into_iter().chain([builder]).map(|builder| build(builder.compression(codec, None)));
-    let batches = built.collect::<Result<_, _>>().map_err(|cause| FlowError::Conflict(cause.to_string()))?;
-    Ok(PartitionBatches { topic: topic.to_owned(), partition, batches })
 }

@@ -1,17 +1,17 @@
 //! Runs a route: a filtered flow of one topic into another topic of the same cluster.
 //!
-//! The cluster's metadata decides which broker runs a route, so it needs no lease. The broker starts it again when one of
-//! its topics gets more partitions, so it needs no discovery either.
+//! The cluster's metadata decides which broker runs a route, so it needs no lease. The broker starts it again when
+//! its topics or their settings change, so it needs no discovery either.
 
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
-use tidemark_client::{BatchProducer, Client, ClientConfig, ProducerConfig};
+use tidemark_client::{BatchProducer, Bound, Client, ClientConfig, ProducerConfig};
 use tidemark_jobs::{Audience, Next, Turn};
 use tidemark_system::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::computed::Computed;
+use super::{RouteInput, checkpoint::Checkpoint, computed::Computed};
 use crate::{
     Selection, TopicRule,
     flow::run::SHUTDOWN_TIMEOUT,
@@ -41,7 +41,7 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct RouteConfig {
     /// The name.
     pub name: String,
-    /// The topic that is read.
+    /// The topic that is read, or a pattern with `*`.
     pub source: String,
     /// The topic that is written.
     pub target: String,
@@ -105,6 +105,9 @@ pub struct RouteStatus {
     pub late_records: u64,
     /// The records that were left out, because the memory for open windows was full.
     pub records_without_room: u64,
+    /// The positions in each topic that a pattern matches.
+    #[doc(hidden)]
+    pub topics: Vec<(Arc<str>, Vec<i64>)>,
 }
 
 /// A view of a running route. Clones share it.
@@ -139,7 +142,7 @@ pub fn run_route(
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
     let jobs = tidemark_jobs::Runner::new(route.writer.environment().random().clone());
-    run_route_as_job(&jobs, route, progress, shutdown)
+    run_route_as_job(&jobs, route, RouteInput { sources: None, start: Bound::Earliest }, progress, shutdown)
 }
 
 /// Like [`run_route`], as a job of a broker.
@@ -147,13 +150,15 @@ pub fn run_route(
 pub fn run_route_as_job(
     jobs: &tidemark_jobs::Runner,
     route: RouteConfig,
+    input: RouteInput,
     progress: RouteProgress,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
     let jobs = jobs.clone();
     Box::pin(async move {
         let flow = flow_of(&route);
-        let runner = Runner { memory: Arc::new(Memory::new(&flow)), flow, route, progress, producer: None.into() };
+        let runner =
+            Runner { memory: Arc::new(Memory::new(&flow)), flow, route, input, progress, producer: None.into() };
         let job = jobs.job("route", format!("the route {} has failed", runner.route.name)).telling(Audience::Log);
         job.until(shutdown)
             .retrying(Duration::from_millis(200), Duration::from_secs(3))
@@ -174,7 +179,8 @@ fn flow_of(route: &RouteConfig) -> FlowConfig {
     };
     let selection = Selection::custom(Arc::new(Topics(route.source.clone(), route.target.clone())));
     let mut flow = FlowConfig::new(endpoint(&route.reader), endpoint(&route.writer), selection);
-    (flow.filter, flow.route) = (Some(route.filter.clone()), Some((route.name.clone(), route.state_topic.clone())));
+    flow.filter = Some(route.filter.clone());
+    flow.route = Some((route.name.clone(), route.state_topic.clone()));
     (flow.fetch.limits.bytes_max, flow.fetch.partition_bytes_max) = (FETCH_BYTES, FETCH_BYTES);
     // The rare renewal of the lease keeps the transactional id of an idle route from expiring.
     (flow.takeover, flow.is_paced) = (Duration::from_secs(24 * 3600), false);
@@ -188,6 +194,7 @@ enum Opened<'a> {
 
 struct Runner {
     route: RouteConfig,
+    input: RouteInput,
     flow: FlowConfig,
     progress: RouteProgress,
     memory: Arc<Memory>,
@@ -208,8 +215,9 @@ impl Runner {
     /// Returns without an error only when the route must stop.
     async fn copy(&self, stop: &Stop) -> Result<(), FlowError> {
         let mut slot = self.producer.lock().await;
+        let mut flow = self.flow.clone();
         let opened = tokio::select! {
-            opened = self.open(&self.memory, &mut slot) => opened?,
+            opened = self.open(&mut flow, &mut slot) => opened?,
             () = stopped(stop) => return Ok(()),
         };
         match opened {
@@ -227,24 +235,32 @@ impl Runner {
     }
 
     /// Becomes the only writer of the route. The positions are read after that, so they are final.
-    async fn open<'p>(
-        &self,
-        memory: &Arc<Memory>,
+    async fn open<'a, 'p>(
+        &'a self,
+        flow: &'a mut FlowConfig,
         producer: &'p mut Option<BatchProducer>,
-    ) -> Result<(Opened<'_>, &'p mut BatchProducer), FlowError> {
+    ) -> Result<(Opened<'a>, &'p mut BatchProducer), FlowError> {
         let RouteConfig { source, target, starts, state_topic, .. } = &self.route;
         let (reader, writer) =
             (connect("local", &self.route.reader).await?, connect("local", &self.route.writer).await?);
         let (transactional_id, transaction_timeout) = (Some(state_topic.clone()), self.flow.transaction_timeout);
         let config = ProducerConfig { transactional_id, transaction_timeout, ..ProducerConfig::default() };
         let producer = producer.insert(BatchProducer::open(&writer, &config).await?);
-        if self.route.filter.query.changes_rows() || self.route.filter.query.has_state() {
-            return Ok((Opened::Computing(Box::new(Computed::open(&self.route, reader, &writer).await?)), producer));
+        let input = self.input.resolve(&self.route, &reader).await?;
+        // A route that has had a checkpoint keeps it, whatever the settings of its topic become.
+        let checkpoint = match Checkpoint::read(&writer, &self.route).await? {
+            None if input.needs_checkpoint(&self.route) => Some(Checkpoint::first(&writer, &self.route).await?),
+            stored => stored,
+        };
+        if let Some(checkpoint) = checkpoint {
+            let computed = Box::pin(Computed::open(&self.route, input, checkpoint, [&reader, &writer])).await?;
+            return Ok((Opened::Computing(Box::new(computed)), producer));
         }
-        memory.pacing.lock().reset_timeout();
+        flow.filter = Some(input.filter);
+        self.memory.pacing.lock().reset_timeout();
         let (topic, copy) = (reader.topic(source).await?, writer.topic(target).await?);
         let bytes_max = TopicSettings::describe(&writer.admin(), target).await?.batch_bytes_max();
-        let session = Session::open(&self.flow, memory.clone(), clients(reader), clients(writer)).await?;
+        let session = Session::open(flow, self.memory.clone(), clients(reader), clients(writer)).await?;
         for index in 0..topic.partitions.len() as i32 {
             let key = (target.clone(), index);
             let (stored, start) =

@@ -3,8 +3,9 @@
 use std::{net::Ipv4Addr, sync::Arc};
 
 use futures_util::{FutureExt, future::join_all};
-use tidemark_mirror::{CopyFilter, RouteConfig, RouteProgress, run_route_as_job};
-use tidemark_query::{Clauses, Query, SchemaLocation};
+use tidemark_client::wire::route_sources::START;
+use tidemark_mirror::{CopyFilter, RouteConfig, RouteInput, RouteProgress, run_route_as_job};
+use tidemark_query::{Clauses, Query, SchemaLocation, position::Position};
 use tidemark_server::{
     api::{RouteReport, RouteReporter},
     auth::Principal,
@@ -59,7 +60,9 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
     tracing::info!(route = due.name, "the route starts on this broker");
     let ((stop, stopped), progress) = (oneshot::channel(), RouteProgress::default());
     let (task, failure) = match config(clients, &due) {
-        Ok(config) => (run_route_as_job(&routes.jobs(), config, progress.clone(), stopped.map(drop).boxed()), None),
+        Ok((config, input)) => {
+            (run_route_as_job(&routes.jobs(), config, input, progress.clone(), stopped.map(drop).boxed()), None)
+        }
         Err(cause) => (stopped.map(drop).boxed(), Some(cause)),
     };
     let task = tasks::spawn(TaskKind::Route, task);
@@ -79,6 +82,7 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
             missed_offsets: status.missed_offsets,
             late_records: status.late_records,
             records_without_room: status.records_without_room,
+            topics: status.topics,
         }
     });
     routes.set_reporter(&due.route, Some(reporter));
@@ -87,13 +91,22 @@ fn start(routes: &LocalRoutes, clients: &LocalClients, due: DueRoute) -> Running
 
 /// The route reads as its creator. It writes as the broker, because each transaction also has its positions, and the
 /// broker stops it when the creator may no longer write.
-fn config(clients: &LocalClients, DueRoute { name, route, .. }: &DueRoute) -> Result<RouteConfig, String> {
+fn config(
+    clients: &LocalClients,
+    DueRoute { name, route, sources, .. }: &DueRoute,
+) -> Result<(RouteConfig, RouteInput), String> {
     let mut clauses = Clauses::of(route.condition.as_deref(), route.columns.as_deref());
-    route.options.iter().try_for_each(|(name, text)| clauses.set(name, text))?;
-    let query = Query::from_clauses(clauses).and_then(Query::endless).map_err(|error| error.summary())?;
+    let mut start = Position::Earliest;
+    for (name, text) in &route.options {
+        match name.as_str() {
+            START => start = text.parse()?,
+            name => clauses.set(name, text)?,
+        }
+    }
+    let query = Query::for_route(clauses, &route.source.0).map_err(|error| error.summary())?;
     let creator = Principal::parse(&route.principal).ok_or("its creator is not a principal")?;
     let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-    Ok(RouteConfig {
+    let config = RouteConfig {
         name: name.clone(),
         source: route.source.0.clone(),
         target: route.target.0.clone(),
@@ -102,5 +115,6 @@ fn config(clients: &LocalClients, DueRoute { name, route, .. }: &DueRoute) -> Re
         starts: route.starts.clone(),
         reader: clients.config(CLIENT_ID, creator, address),
         writer: clients.config(CLIENT_ID, Principal::broker(), Ipv4Addr::LOCALHOST.into()),
-    })
+    };
+    Ok((config, RouteInput { sources: Some(sources.clone()), start: start.bound(0) }))
 }

@@ -6,6 +6,8 @@ use tidemark_system::Mutex;
 use tidemark_wire::{
     broker::{BrokerProblem, kind},
     health::{HealthSource, Loss},
+    payload::PayloadSettings,
+    route_sources::{RouteSources, SourceTopic},
 };
 
 use super::context::BrokerServices;
@@ -31,6 +33,9 @@ pub struct RouteReport {
     pub late_records: u64,
     /// The records that were left out, because the memory for open windows was full.
     pub records_without_room: u64,
+    /// The positions in each topic that a pattern matches.
+    #[doc(hidden)]
+    pub topics: Vec<(Arc<str>, Vec<i64>)>,
 }
 
 /// Returns the current report of a route.
@@ -46,9 +51,10 @@ impl fmt::Debug for RunningRoutes {
     }
 }
 
-/// Returns what a route does with which topics.
+/// Returns what a route does with which topics. A pattern stands only for those that the creator may read.
 pub(super) fn permissions_of(route: &Route) -> impl Iterator<Item = (Operation, &str)> {
-    let read = [&*route.source.0].into_iter().chain(route.topic_with_schemas()).map(|topic| (Operation::Read, topic));
+    let source = (!route.has_pattern()).then_some(&*route.source.0);
+    let read = source.into_iter().chain(route.topic_with_schemas()).map(|topic| (Operation::Read, topic));
     read.chain([(Operation::Write, route.target.0.as_str())])
 }
 
@@ -107,6 +113,37 @@ impl BrokerServices {
         (broker_id, report)
     }
 
+    pub(crate) fn sources_of_route(&self, image: &Image, route: &Route) -> RouteSources {
+        let mut sources = RouteSources::default();
+        let Some(principal) = Principal::parse(&route.principal) else { return sources };
+        let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let permissions = self.config.authorizer.as_ref().map(|own| own.permissions_in(image, &principal, address));
+        let may =
+            |operation, topic| permissions.as_ref().is_none_or(|own| own.allows(operation, ResourceType::Topic, topic));
+        // Most topics of a pattern have the same settings, among which may be a large `.proto` file.
+        let mut payload = Arc::<PayloadSettings>::default();
+        let prefix = route.source.0.split('*').next().unwrap_or_default();
+        for topic in image.topics_under(prefix).filter(|topic| route.reads(&topic.name)) {
+            if !may(Operation::Read, &topic.name) {
+                sources.forbidden.insert(topic.name.clone(), may(Operation::Describe, &topic.name));
+                continue;
+            }
+            let own = PayloadSettings::from_fn(|key| topic.configs.get(key).map(String::as_str));
+            if own != *payload {
+                payload = Arc::new(own);
+            }
+            let is_compacted = topic.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+            let source = SourceTopic {
+                id: topic.id,
+                partitions: topic.partitions.len() as i32,
+                payload: payload.clone(),
+                is_compacted,
+            };
+            sources.topics.insert(topic.name.clone(), source);
+        }
+        sources
+    }
+
     /// Counts the routes of which this broker knows that they have stopped or are retrying.
     pub(crate) fn failing_routes(&self) -> usize {
         RouteHealth(self).problems().len()
@@ -135,9 +172,9 @@ impl BrokerServices {
                 ));
             }
         }
-        if let Some((topic, _)) =
-            [&route.source, &route.target, &route.state].into_iter().find(|(_, id)| image.topic_by_id(*id).is_none())
-        {
+        let mut topics =
+            (!route.has_pattern()).then_some(&route.source).into_iter().chain([&route.target, &route.state]);
+        if let Some((topic, _)) = topics.find(|(_, id)| image.topic_by_id(*id).is_none()) {
             return Err(format!("topic {topic} was deleted; remove the route and add it again"));
         }
         Ok(image.topic_by_id(route.state.1).and_then(|state| image.leader_of(state.partition(0)?)))

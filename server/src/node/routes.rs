@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidemark_wire::route_sources::RouteSources;
 use tokio::sync::watch;
 
 use crate::{
@@ -18,6 +19,8 @@ pub struct DueRoute {
     pub route: Arc<Route>,
     /// The number of partitions of the source and of the target.
     pub partitions: [usize; 2],
+    #[doc(hidden)]
+    pub sources: Arc<RouteSources>,
 }
 
 /// The routes of one broker.
@@ -50,6 +53,7 @@ impl LocalRoutes {
             name: name.clone(),
             route: route.clone(),
             partitions: [&route.source, &route.target].map(partitions),
+            sources: Arc::new(broker.sources_of_route(&image, route)),
         };
         own.map(due).collect()
     }

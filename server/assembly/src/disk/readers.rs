@@ -36,11 +36,13 @@ impl Readers {
         }
         for route in admin.describe_routes().await? {
             let reader = |offset| Reader { kind: "route", name: route.name.clone(), offset };
-            if route.positions.is_empty() {
-                readers.add((route.source.clone(), EVERY), reader(0));
-            }
-            for (partition, position) in (0..).zip(&route.positions) {
-                readers.add((route.source.clone(), partition), reader(position.offset));
+            for (topic, positions) in route.sources() {
+                if positions.is_empty() {
+                    readers.add((topic.to_owned(), EVERY), reader(0));
+                }
+                for (partition, position) in (0..).zip(positions) {
+                    readers.add((topic.to_owned(), partition), reader(position.offset));
+                }
             }
         }
         Ok(readers)

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tidemark_client::{
     Bound,
     admin::{DescribedRoute, NewRoute},
+    wire::route_sources::START,
 };
 use tidemark_operations::route;
 use tidemark_query::{Clauses, Query};
@@ -36,6 +37,9 @@ pub(super) struct OwnRoute {
     /// The ids of its source and its target.
     topics: [String; 2],
     window_ms: i64,
+    /// The options that give windows of different lengths.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    calendar: BTreeMap<String, String>,
     /// Its condition and its columns, by which it is known under a new name.
     query: [Option<String>; 2],
     /// Where it was when it was last seen, and when that was.
@@ -70,10 +74,8 @@ impl Definition {
         let schemas_topic = values.contains_key("schemas-topic").then(|| topic("schemas-topic")).transpose()?;
         let begun =
             route::with_query(&query, schemas_topic).map_err(|cause| ("", cause.to_string().replace("--", "")))?;
-        let start = values
-            .get("start")
-            .map_or(Ok(Position::Earliest), |text| text.parse())
-            .map_err(|cause| ("start", cause))?;
+        let start = values.get("start").map_or("earliest", String::as_str);
+        let start = start.parse::<Position>().map_err(|cause| ("start", cause))?.in_zone(start, query.zone());
         Ok(Self {
             route: NewRoute { name: name.to_owned(), source: topic("from")?, target: topic("to")?, ..begun },
             query,
@@ -83,7 +85,8 @@ impl Definition {
 
     fn is(&self, other: &Route) -> bool {
         let own = &self.route;
-        (&own.source, &own.target, &own.options) == (&other.source.0, &other.target.0, &other.options)
+        (&own.source, &own.target) == (&other.source.0, &other.target.0)
+            && own.options.iter().eq(other.options.iter().filter(|(name, _)| name != START))
             && [&own.condition, &own.columns, &own.schemas_topic]
                 == [&other.condition, &other.columns, &other.schemas_topic]
     }
@@ -117,14 +120,16 @@ impl Round<'_> {
         let RouteReport { stopped, problem, positions, .. } = self.report_of(name, existing).await?;
         let stays = is_wanted && (!is_own || topics.iter().all(|id| image.topic_by_id(*id).is_some()));
         if is_own {
-            let window =
-                existing.options.iter().find(|(key, _)| key == "window").and_then(|(_, text)| time::span(text).ok());
+            let calendar = existing.options.iter().filter(|(key, _)| matches!(key.as_str(), "window" | "time-zone"));
+            let calendar = BTreeMap::from_iter(calendar.cloned());
             let (own, now_ms) =
                 (self.changed.routes.entry(item.to_owned()).or_default(), self.client.environment().now_ms());
             (own.topics, own.query) =
                 (topics.map(|id| id.to_string()), [existing.condition.clone(), existing.columns.clone()]);
-            own.window_ms = window.map_or(0, |span| span.as_millis() as i64);
-            if window.is_some() {
+            own.window_ms =
+                calendar.get("window").and_then(|text| time::span(text).ok()).map_or(0, |span| span.as_millis() as i64);
+            own.calendar = calendar;
+            if own.calendar.contains_key("window") {
                 own.positions.clear();
             } else if !positions.is_empty()
                 && positions != own.positions
@@ -172,11 +177,13 @@ impl Round<'_> {
         } else if earlier.topics == ids
             && let Some(newest_ms) = route::newest_row_ms(self.client, &route.target).await?
         {
-            from = Bound::Timestamp(newest_ms.saturating_add(earlier.window_ms));
+            let end_ms = route::end_of_window(|name| earlier.calendar.get(name).map(String::as_str), newest_ms);
+            from = Bound::Timestamp(end_ms.unwrap_or(newest_ms.saturating_add(earlier.window_ms)));
         }
-        let starts = route::starts(self.client, &route.source, from).await?;
+        let mut route = route.clone();
+        route::set_start(self.client, &mut route, query, from).await?;
         self.begin_change(item, "removed the route").await?;
-        Ok(route::add(self.client, &NewRoute { starts, ..route.clone() }, query).await.map(drop)?)
+        Ok(route::add(self.client, &route, query).await.map(drop)?)
     }
 
     /// Finds a removed route between the same topics with the same name or query, and makes it the item's own.

@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemark_system::shares::is_fair;
-use tidemark_wire::own_topics::{ROUTE_STATE, is_reserved};
+use tidemark_wire::{
+    own_topics::{ROUTE_STATE, is_reserved},
+    route_sources::LEVEL_3_OPTIONS,
+};
 
 use super::{
     controller::Controller,
@@ -11,7 +14,7 @@ use super::{
     features,
     topics::NewTopic,
 };
-use crate::metadata::{Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Route, Topic, check_topic_name};
+use crate::metadata::{Format, Image, MetadataRecord, MirrorState, ROUTE_STATE_PREFIX, Route, Topic, check_topic_name};
 
 /// The most routes in a cluster, their longest name, and their longest condition or list of columns.
 const ROUTES_MAX: usize = 256;
@@ -36,15 +39,20 @@ impl Controller {
             &image,
             &[MetadataRecord::Route { name: name.to_owned(), route: Some(Arc::new(route.clone())) }],
         )?;
+        if route.has_pattern() || route.options.iter().any(|(name, _)| LEVEL_3_OPTIONS.contains(&name.as_str())) {
+            features::require(&image, Format::RouteQuery)?;
+        }
         let topic = |name: &str| image.topic(name).ok_or_else(|| ControllerError::NoSuchTopic(name.to_owned()));
         route.topic_with_schemas().into_iter().try_for_each(|name| topic(name).map(drop))?;
-        let (source, target) = (topic(&route.source.0)?, topic(&route.target.0)?);
+        let source = if route.has_pattern() { None } else { Some(topic(&route.source.0)?) };
+        let target = topic(&route.target.0)?;
+        let partitions = source.map_or(0, |source| source.partitions.len());
         if target.mirror.as_ref().is_some_and(|mirror| mirror.state != MirrorState::Promoted) {
             return Err(InvalidRequest(format!(
                 "Topic {} is a mirror's copy, which nobody else can write to.",
                 target.name
             )));
-        } else if route.starts.len() > source.partitions.len() || route.starts.iter().any(|offset| *offset < 0) {
+        } else if route.starts.len() > partitions || route.starts.iter().any(|offset| *offset < 0) {
             return Err(InvalidRequest("The first offsets do not fit the partitions of the source.".to_owned()));
         }
         // The route survives the loss of as many brokers as the more fragile of its topics.
@@ -53,12 +61,14 @@ impl Controller {
             // The number keeps the last writes of a removed route from reaching a new one with its name.
             name: format!("{ROUTE_STATE_PREFIX}{name}.{:08x}", self.random.u64() as u32),
             partitions: 1,
-            replication_factor: replicas(source).max(replicas(target)) as i16,
+            replication_factor: replicas(source.unwrap_or(target)).max(replicas(target)) as i16,
             assignments: Vec::new(),
             configs: ROUTE_STATE.settings().map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect(),
         };
         let (created, mut records) = self.plan_topic(&image, &state)?;
-        (route.source.1, route.target.1, route.state) = (source.id, target.id, (state.name, created.id));
+        route.source.1 = source.map(|source| source.id).unwrap_or_default();
+        route.target.1 = target.id;
+        route.state = (state.name, created.id);
         records.push(MetadataRecord::Route { name: name.to_owned(), route: Some(Arc::new(route)) });
         self.commit(&records).await
     }
@@ -89,7 +99,9 @@ fn check(image: &Image, name: &str, route: &Route) -> Result<(), ControllerError
         format!("The options of a route have at most {OPTIONS_BYTES_MAX} bytes together.")
     } else if is_reserved(source) || is_reserved(target) {
         "A route cannot read or write a topic whose name begins with two underscores.".to_owned()
-    } else if let Some(back) = path(image, target, source) {
+    } else if route.has_pattern() && check_topic_name(&source.replace('*', "x")).is_err() {
+        "A pattern has up to 249 letters, digits, '.', '_', '-' and '*'.".to_owned()
+    } else if let Some(back) = way_back(image, route) {
         format!("The route would close the cycle {source} -> {}.", back.join(" -> "))
     } else if image.routes().len() >= ROUTES_MAX {
         return Err(PolicyViolation(format!("The cluster has {ROUTES_MAX} routes, which is the limit.")));
@@ -120,19 +132,22 @@ fn check_part_of_tenant(image: &Image, name: &str, route: &Route) -> Result<(), 
     )))
 }
 
-/// Returns the topics through which routes carry records from one topic to another, with both ends.
-fn path<'a>(image: &'a Image, from: &'a str, to: &'a str) -> Option<Vec<&'a str>> {
-    // The search goes backwards, and notes the next topic of each that it reaches.
-    let (mut next, mut open) = (BTreeMap::from([(to, None)]), vec![to]);
+/// Returns the topics through which routes carry records from a route's target to a topic that it reads, with both ends.
+fn way_back<'a>(image: &'a Image, route: &'a Route) -> Option<Vec<&'a str>> {
+    let mut previous = BTreeMap::from([(route.target.0.as_str(), None)]);
+    let mut open = vec![route.target.0.as_str()];
     while let Some(topic) = open.pop() {
-        for source in
-            image.routes().values().filter(|route| route.target.0 == topic).map(|route| route.source.0.as_str())
-        {
-            if !next.contains_key(source) {
-                next.insert(source, Some(topic));
-                open.push(source);
+        if route.reads(topic) {
+            let mut way: Vec<_> = std::iter::successors(Some(topic), |topic| previous[topic]).collect();
+            way.reverse();
+            return Some(way);
+        }
+        for next in image.routes().values().filter(|other| other.reads(topic)).map(|other| other.target.0.as_str()) {
+            if !previous.contains_key(next) {
+                previous.insert(next, Some(topic));
+                open.push(next);
             }
         }
     }
-    next.contains_key(from).then(|| std::iter::successors(Some(from), |topic| next[topic]).collect())
+    None
 }

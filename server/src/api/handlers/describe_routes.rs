@@ -1,7 +1,7 @@
 //! DescribeRoutes, an API of Tidemark's own: lists the routes in this broker's metadata.
 
 use tidemark_wire::{
-    route::{DescribeRoutesRequest, DescribeRoutesResponse, DescribedRoute, RouteOffset, RouteOption},
+    route::{DescribeRoutesRequest, DescribeRoutesResponse, DescribedRoute, RouteOffset, RouteOption, RouteTopic},
     shape::Shape,
 };
 
@@ -21,6 +21,7 @@ pub(in crate::api) fn handle(context: &RequestContext, _: DescribeRoutesRequest)
     };
     let routes = image.routes().iter().filter(|(_, route)| is_visible(route)).map(|(name, route)| {
         let (broker_id, report) = broker.report_of_route(&image, route);
+        let topics = report.topics.into_iter().filter(|(name, _)| context.may_describe_topic(name));
         DescribedRoute {
             name: name.clone(),
             source: route.source.0.clone(),
@@ -37,8 +38,15 @@ pub(in crate::api) fn handle(context: &RequestContext, _: DescribeRoutesRequest)
             late_records: report.late_records as i64,
             records_without_room: report.records_without_room as i64,
             options: route.options.iter().cloned().map(|(name, text)| RouteOption { name, text }).collect(),
-            positions: report.positions.into_iter().map(|offset| RouteOffset { offset }).collect(),
+            positions: offsets(report.positions),
+            topics: topics
+                .map(|(name, positions)| RouteTopic { name: name.to_string(), positions: offsets(positions) })
+                .collect(),
         }
     });
     HandlerAction::ready(&DescribeRoutesResponse { routes: routes.collect() }, context.version)
+}
+
+fn offsets(positions: Vec<i64>) -> Vec<RouteOffset> {
+    positions.into_iter().map(|offset| RouteOffset { offset }).collect()
 }
