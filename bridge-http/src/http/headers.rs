@@ -47,6 +47,7 @@ pub(crate) const MISSED_RECORDS: HeaderName = HeaderName::from_static("missed-re
 pub(crate) const RECORDS_UNREADABLE: HeaderName = HeaderName::from_static("records-unreadable");
 /// Response to a download: the counts of its table. A long response has it as a trailer.
 pub(crate) const TABLE_COUNTS: HeaderName = HeaderName::from_static("table-counts");
+pub(crate) const TABLE_NOTES: HeaderName = HeaderName::from_static("table-notes");
 /// Response to a download: how many offsets after its end wait for an open transaction.
 pub(crate) const OFFSETS_HELD_BACK: HeaderName = HeaderName::from_static("offsets-held-back");
 /// Response to a read: the offset after the last committed record.

@@ -108,12 +108,13 @@ impl Query {
     /// # Errors
     /// The value is not a position.
     pub(crate) fn bound(&self, name: &str, now_ms: i64) -> Result<Option<Bound>, Problem> {
+        let zone = self.text("time_zone").and_then(|name| tidemark_query::time::zone(name.trim()));
         let Some(text) = self.text(name) else { return Ok(None) };
         // A form has a plus sign for the space between a date and a time.
         let has_space = text.get(..11).is_some_and(|date| date.ends_with('+') && date.matches('-').count() == 2);
-        let position = text.replacen('+', " ", usize::from(has_space)).parse::<Position>();
-        position
-            .map(|position| Some(position.bound(now_ms)))
+        let text = text.replacen('+', " ", usize::from(has_space));
+        text.parse::<Position>()
+            .map(|position| Some(position.in_zone(&text, zone.as_ref()).bound(now_ms)))
             .map_err(|cause| invalid(format!("parameter {name:?}: {cause}")))
     }
 

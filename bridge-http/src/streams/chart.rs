@@ -48,7 +48,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .summary("Sums up the first column of select over time, by its second column or by key. It needs from and to.")
         .body("application/json", object(&[("cursor?", string())]));
     vec![
-        described(counts, &[("counts", array(unsigned())), ("exact", boolean())]),
+        described(counts, &[("counts", array(unsigned())), ("exact", boolean()), ("time?", string())]),
         described(selection::describe(values), &[("series", array(any())), ("next_cursor", nullable(string()))]),
     ]
 }
@@ -83,7 +83,10 @@ async fn plot(
     let (head, body) = request.into_parts();
     let query = Query::parse(head.uri.query(), &[&PARAMETERS[..], &selection::PARAMETERS].concat())?;
     let selection = Selection::parse(&query)?.filter(|own| own.query.columns().is_some_and(|all| all.len() <= 2));
-    let filter = selection.map_or(Ok(None), |own| own.filter(&bridge, &topic, false))?;
+    let filter = match selection {
+        Some(own) => own.filter(&bridge, &topic, false).await?,
+        None => None,
+    };
     let (([Some(from), Some(to)], count), Some(mut filter)) = (range(&bridge, &query)?, filter) else {
         return Err(invalid(
             "a plot needs times in from and to, and select with one or two columns, such as value.t".to_owned(),

@@ -33,7 +33,7 @@ use crate::{
     http::{
         coding::{self, StreamEncoder},
         error::{Kind, Problem},
-        headers::{NEXT_CURSOR, OFFSETS_HELD_BACK, TABLE_COUNTS, X_ACCEL_BUFFERING},
+        headers::{NEXT_CURSOR, OFFSETS_HELD_BACK, TABLE_COUNTS, TABLE_NOTES, X_ACCEL_BUFFERING},
         path,
         query::{Query, invalid},
         schema::{boolean, bytes, one_of, string},
@@ -48,6 +48,7 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(30);
 const LATEST_KEYS_MAX: usize = 900_000;
 /// Proxies have about 4 KiB for all headers of a response.
 const CURSOR_BYTES_MAX: usize = 2048;
+const NOTES_BYTES_MAX: usize = 600;
 
 /// The format, its path, its operation and its media type.
 const FORMATS: [(Format, &str, &str, &str); 3] = [
@@ -70,9 +71,9 @@ pub(crate) fn routes() -> Vec<Route> {
             .query("isolation", one_of(&["read_committed", "read_uncommitted"]), "The isolation level.")
             .query("missed", one_of(&["fail", "continue"]), "Whether records that cannot be read end the download.")
             .query("latest", boolean(), "Returns only the latest value of each key.")
-            .query("window", string(), "Returns one row for each window of this length, such as `1m`.")
+            .query("window", string(), "Returns one row for each window of this length, such as `1m` or `1mo`.")
             .query("group_by", string(), "Returns one row for each value of these columns, such as `key`.")
-            .query("time", string(), "The time that decides the window. The default is `timestamp`.")
+            .query("time", string(), "The time that decides the window. The default is the one that the topic names, or `timestamp`.")
             .query("sample", string(), "The number of records at each end that decide the columns, or `all`.")
             .query("strict", boolean(), "Fails at a record that does not fit the columns.")
             .query("exact_text", boolean(), "Leaves text in CSV as it is, also if a spreadsheet would run it.");
@@ -95,6 +96,7 @@ fn parse(
         return Err(invalid("a cursor takes the place of from, and belongs to one topic".to_owned()));
     }
     let is_uncommitted = query.is_second("isolation", ["read_committed", "read_uncommitted"])?;
+    let selection = Selection::parse(&query)?;
     let range = TopicReaderConfig {
         partitions: query.text("partitions").map(parse_partitions).transpose()?,
         from: cursor.or(query.bound("from", now_ms)?).unwrap_or(Bound::Earliest),
@@ -102,7 +104,7 @@ fn parse(
         isolation: if is_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted },
         ..TopicReaderConfig::default()
     };
-    let (selection, usual) = (Selection::parse(&query)?, ExportConfig::default());
+    let usual = ExportConfig::default();
     let flag = |name| query.is_second(name, ["false", "true"]);
     let config = ExportConfig {
         schemas: Selection::schemas(selection.as_ref(), bridge, topic)?,
@@ -124,9 +126,11 @@ async fn download(
     (format, path, media_type): (Format, &str, &'static str),
     head: Parts,
 ) -> Result<Response, Problem> {
-    let (range, config) = parse(&bridge, &topic, format, &head)?;
+    let (range, mut config) = parse(&bridge, &topic, format, &head)?;
     let client = &bridge.session.client;
-    let range = TableRange::resolve(client, &topics_matching(client, &topic).await?, &range).await?;
+    let topics = topics_matching(client, &topic).await?;
+    config.query = config.query.for_topics(client, &topics).await?;
+    let range = TableRange::resolve_for(client, &topics, &range, &config.query).await?;
     if head.version == Version::HTTP_10 && format != Format::Parquet {
         let detail =
             "HTTP/1.0 cannot show that a download was cut; use HTTP/1.1 (in nginx: proxy_http_version 1.1), or Parquet";
@@ -142,8 +146,9 @@ async fn download(
         return Ok((headers, Body::from_stream(stream::empty::<io::Result<Bytes>>())).into_response());
     }
     let turn = take_turn(&bridge).await?;
-    let shape = Box::pin(sample(client, &config, &range, None, &|_| ())).await?;
-    let export = Export::new(client.clone(), config, range, &shape)?;
+    let known =
+        if config.has_large_sample() { Some(sample(client, &config, &range, None, &|_| ()).await?) } else { None };
+    let export = Export::sampling(client.clone(), config, range, known)?;
     let codec = if format == Format::Parquet { Compression::None } else { coding::accepted(&head.headers) };
     let encoder = StreamEncoder::new(codec, &mut headers);
     let mut download = Box::new(Download { bridge, export, encoder, rows: 0, _turn: turn });
@@ -151,6 +156,7 @@ async fn download(
     let first = download.next_piece().await?;
     if download.export.has_ended() {
         headers.extend(download.counts());
+        headers.extend(download.notes().map(|notes| (TABLE_NOTES, notes)));
         missed::add_header(&mut headers, &download.export.report.missed);
         return Ok((headers, first).into_response());
     }
@@ -234,6 +240,13 @@ impl Download {
                 (Err(io::Error::other(cause.to_string())), None)
             }
         }
+    }
+
+    /// Returns the sentences that a command would print, in ASCII.
+    fn notes(&self) -> Option<HeaderValue> {
+        let notes = self.export.notes().into_iter().reduce(|all, next| format!("{all}. {next}"))?;
+        let plain = notes.chars().map(|one| if one == ' ' || one.is_ascii_graphic() { one } else { '?' });
+        String::from_iter(plain.take(NOTES_BYTES_MAX)).try_into().ok()
     }
 
     fn counts(&self) -> HeaderMap {

@@ -27,7 +27,7 @@ const LIMIT_DEFAULT: usize = 100;
 const BYTES_DEFAULT: usize = 1024 * 1024;
 const PLAIN_CURSOR: &str = "or the last received offset of each partition, such as 0:15,1:7";
 /// The query parameters of all replay routes.
-const PARAMETERS: [&str; 12] = [
+const PARAMETERS: [&str; 13] = [
     "from",
     "offset",
     "timestamp",
@@ -40,6 +40,7 @@ const PARAMETERS: [&str; 12] = [
     "format",
     "key",
     "missed",
+    "timestamps",
 ];
 
 /// The parameters of a read.
@@ -62,6 +63,8 @@ pub(crate) struct ReadParams {
     preferred_wait_s: Option<u64>,
     pub(crate) isolation: Isolation,
     pub(super) selection: Option<Selection>,
+    /// Whether a record gets the time that its topic names as its timestamp.
+    pub(super) stamps_times: bool,
     pub(crate) encoding: Encoding,
     pub(crate) format: Format,
     /// How the response's body may be compressed.
@@ -115,6 +118,7 @@ impl ReadParams {
             None => parse_start(&query, posted, bridge.now_ms())?,
         };
         let passes_missed = query.is_second("missed", ["fail", "continue"])?;
+        let stamps_times = query.is_second("timestamps", ["record", "payload"])?;
         let partitions = query.text("partitions").map(parse_partitions).transpose()?;
         Ok(Self {
             topic,
@@ -134,8 +138,9 @@ impl ReadParams {
                         "a raw response has one record, so it cannot have a summary or UNNEST".to_owned(),
                     ));
                 }
-                selection => selection,
+                selection => selection.or(stamps_times.then(Selection::default)),
             },
+            stamps_times,
             encoding: encoding.ok_or_else(|| invalid("format must be json, text or base64".to_owned()))?,
             format,
             key: query.text("key").map(str::to_owned),

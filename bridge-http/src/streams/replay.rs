@@ -71,6 +71,11 @@ fn describe_replay(route: Route) -> Route {
         .query("max_wait", unsigned(), "Milliseconds to wait for new records.")
         .query("isolation", one_of(&["read_uncommitted", "read_committed"]), "The isolation level.")
         .query("format", one_of(&["json", "text", "base64"]), "The encoding of keys and values in JSON.")
+        .query(
+            "timestamps",
+            one_of(&["record", "payload"]),
+            "With `payload`, a record gets the time that its topic names as its timestamp.",
+        )
         .query("key", string(), "Restricts an event stream to the records with this key.")
         .query("missed", one_of(&["fail", "continue"]), "Whether records that cannot be read are an error or a report.")
         .header("If-None-Match", string(), "The `ETag` of an earlier response.")
@@ -139,8 +144,11 @@ async fn replay(params: ReadParams, bridge: Bridge, request: Request) -> Result<
     let deadline = PollDeadline::new(&bridge, &request, params.wait);
     drop(request);
     let is_stream = params.format == Format::Events;
-    let filter =
-        params.selection.as_ref().map_or(Ok(None), |selection| selection.filter(&bridge, &params.topic, is_stream))?;
+    let mut filter = match &params.selection {
+        Some(selection) => Box::pin(selection.filter(&bridge, &params.topic, is_stream)).await?,
+        None => None,
+    };
+    filter.iter_mut().filter(|_| params.stamps_times).for_each(|filter| filter.stamp_times());
     let mut reading = start::open(&bridge, &params, filter.as_deref()).await?;
     if is_stream {
         return events::follow(bridge, params, (reading, filter)).await;
@@ -172,10 +180,10 @@ async fn fill<'a>(
     reading: &mut Reading,
     filtering: &mut Filtering,
 ) -> Result<Page<'a>, Problem> {
-    /// The broker skips other keys unseen, so the bytes do not limit such a search.
+    /// The broker skips other keys and times unseen, so the bytes do not limit such a search.
     const SKIPPING_MAX: Duration = Duration::from_secs(2);
-    let skips_until =
-        filtering.filter.as_ref().and_then(|filter| filter.wanted_keys()).map(|_| Instant::now() + SKIPPING_MAX);
+    let skips = |filter: &RecordFilter| filter.wanted_keys().is_some() || filter.query().wanted_records(None).is_some();
+    let skips_until = filtering.filter.as_deref().is_some_and(skips).then(|| Instant::now() + SKIPPING_MAX);
     let mut page = Page::open(params);
     while !page.is_full() && filtering.scanned_bytes < SCANNED_BYTES_MAX {
         match reading.peek((page.records > 0).then(|| page.bytes())).await {

@@ -14,20 +14,39 @@ use crate::{
     },
 };
 
-pub(super) const PARAMETERS: [&str; 9] =
-    ["where", "select", "schemas_topic", "payload", "proto", "proto_message", "window", "group_by", "time"];
+pub(super) const PARAMETERS: [&str; 10] = [
+    "where",
+    "select",
+    "schemas_topic",
+    "payload",
+    "proto",
+    "proto_message",
+    "window",
+    "group_by",
+    "time",
+    "time_zone",
+];
 
 pub(super) fn describe(route: Route) -> Route {
     route
         .query("where", string(), "Only the records that match a condition, such as `value.t > 30`.")
         .query("select", string(), "Only these columns, such as `timestamp, value.t`.")
         .query("schemas_topic", string(), "Decodes Avro and Protobuf with the schemas in this topic of a registry.")
-        .query("payload", one_of(&["cbor", "senml", "sparkplug"]), "Decodes the values in this format.")
+        .query(
+            "payload",
+            one_of(&["auto", "none", "json", "cbor", "influx", "senml", "sparkplug"]),
+            "Decodes the values in this format. `auto` takes the topic's, and `none` ignores its settings.",
+        )
+        .query(
+            "time_zone",
+            string(),
+            "The zone of days and months, and of dates that name none, such as `Europe/Berlin`.",
+        )
         .query("proto", string(), "Decodes the values as Protobuf. This is the text of a `.proto` file.")
         .query("proto_message", string(), "The message in that text.")
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Selection {
     pub query: Arc<tidemark_query::Query>,
     schemas_topic: Option<String>,
@@ -55,7 +74,7 @@ impl Selection {
     }
 
     /// Returns the filter of a page or an event stream.
-    pub fn filter(
+    pub async fn filter(
         &self,
         bridge: &Bridge,
         topic: &str,
@@ -66,9 +85,16 @@ impl Selection {
                 "a summary needs its whole range; ask for records.ndjson, records.csv or records.parquet".to_owned(),
             ));
         }
-        let decoder =
-            Decoder::for_query(&self.query, &bridge.session.client, Self::schemas(Some(self), bridge, topic)?);
+        let query = self.query.for_topics(&bridge.session.client, &[topic.to_owned()]).await?;
+        let asks_nothing = *query.clauses() == Clauses::default() && self.schemas_topic.is_none();
+        if asks_nothing
+            && query.payload_time().is_none()
+            && Decoder::for_query(&query, &bridge.session.client, None).is_none()
+        {
+            return Ok(None);
+        }
+        let decoder = Decoder::for_query(&query, &bridge.session.client, Self::schemas(Some(self), bridge, topic)?);
         let decoder = decoder.map(|decoder| if is_following { decoder.following() } else { decoder });
-        Ok(RecordFilter::for_reading(self.query.clone(), decoder).map(Box::new))
+        Ok(RecordFilter::for_reading(query, decoder).map(Box::new))
     }
 }

@@ -6,8 +6,9 @@ use tidemark_client::{
 };
 use tidemark_gateway::{Reading, exactly};
 use tidemark_query::RecordFilter;
+use tidemark_table::ExportError;
 
-use super::read_params::ReadParams;
+use super::{read_params::ReadParams, selection::Selection};
 use crate::{
     bridge::{
         Bridge,
@@ -40,7 +41,12 @@ pub(super) async fn open(
     };
     let (partitions, isolation) = (params.partitions.clone(), params.isolation);
     let keys = filter.and_then(RecordFilter::wanted_keys);
-    let config = TopicReaderConfig { partitions, keys, from, follows: true, isolation, ..TopicReaderConfig::default() };
+    let mut config =
+        TopicReaderConfig { partitions, keys, from, follows: true, isolation, ..TopicReaderConfig::default() };
+    if let Bound::Timestamp(_) = config.from {
+        config.from = Box::pin(seek(bridge, &params.topic, (params.selection.is_some(), filter), &config)).await?;
+    }
+    config.records = filter.and_then(|filter| filter.query().wanted_records(None));
     let response_bytes = if params.format == Format::Events { 0 } else { params.bytes_max };
     let is_chosen = |partition| params.partitions.as_ref().is_some_and(|chosen| chosen.contains(&partition));
     bridge.read(&params.topic, config, response_bytes).await.map_err(|error| match error {
@@ -53,6 +59,18 @@ pub(super) async fn open(
         }
         error => error.into(),
     })
+}
+
+/// Finds the start of a read by the time that its topic names, if it has one.
+async fn seek(
+    bridge: &Bridge,
+    topic: &str,
+    (has_selection, filter): (bool, Option<&RecordFilter>),
+    config: &TopicReaderConfig,
+) -> Result<Bound, Problem> {
+    let own = if has_selection { None } else { Selection::default().filter(bridge, topic, false).await? };
+    let Some(filter) = filter.or(own.as_deref()) else { return Ok(config.from.clone()) };
+    Ok(filter.seek(&bridge.session.client, topic, config).await.map_err(ExportError::from)?)
 }
 
 /// Takes the reports that precede the next record. An error after the first of them is left for the next read.

@@ -50,5 +50,5 @@ export async function newest(topic, wanted, where) {
 
 /** Leaves out the records that were read twice. @param {StoredRecord[]} rows */
 export const distinct = (rows) => [
-  ...new Map(rows.map((row) => [`${row.partition} ${row.offset} ${row.timestamp}`, row])).values(),
+  ...new Map(rows.map((row) => [`${row.partition} ${row.offset} ${row.timestamp} ${row.value}`, row])).values(),
 ];

@@ -26,7 +26,7 @@ export const msOf = (position) => (position && /^@\d+$/.test(position) ? Number(
 /** @param {View} view @returns {(from: number, to: number) => void} */
 export const selectRange = (view) => (from, to) => view.go({ from: `@${from}`, to: `@${to}` });
 
-/** @param {View} view @param {number} buckets @returns {Promise<{from: number, to: number, step: number, counts: number[], exact: boolean}>} */
+/** @param {View} view @param {number} buckets @returns {Promise<{from: number, to: number, step: number, counts: number[], exact: boolean, time?: string}>} */
 export function countRecords(view, buckets) {
   const { from, to } = view.params;
   return view.request(`${recordsPath(view.name)}:count`, {
@@ -89,10 +89,10 @@ export function timeline(view) {
   const load = async () => {
     // The list of records says why a topic cannot be read.
     const counting = countRecords(view, 80).catch((error) => (isTemporary(error) ? Promise.reject(error) : null));
-    const { counts = [], exact, ...range } = { ...(await counting) };
+    const { counts = [], exact, time: field, ...range } = { ...(await counting) };
     const [from, to, step] = [range.from, range.to, range.step].map(Number);
     if (!sum(counts)) return null;
-    const label = `${exact ? '' : 'About '}${counted(sum(counts), 'record')} ${rangeText(from, to)}${view.params.where || view.params.words ? ', before the filter' : ''}`;
+    const label = `${exact ? '' : 'About '}${counted(sum(counts), 'record')} ${rangeText(from, to)}${field ? `, by ${field}` : ''}${view.params.where || view.params.words ? ', before the filter' : ''}`;
     // A single record must not fill the whole width.
     const places = Math.max(40, counts.length);
     const bars = chart.draw({

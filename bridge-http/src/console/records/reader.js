@@ -38,6 +38,7 @@ export class Reader {
       format: 'text',
       missed: 'continue',
       isolation: 'read_committed',
+      timestamps: 'payload',
       limit,
       ...this.selection,
       ...(this.cursor ? {} : this.start),

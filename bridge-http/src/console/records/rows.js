@@ -33,7 +33,7 @@ const whole = (title, text, encoding) =>
 function open({ partition, offset, timestamp, key, key_encoding, value, value_encoding, headers }) {
   tell(
     `Offset ${offset} of partition ${partition}`,
-    h('p', { class: 'muted', tabindex: -1, autofocus: true }, `Its timestamp is ${time(timestamp)} UTC.`),
+    h('p', { class: 'muted', tabindex: -1, autofocus: true }, `Its time is ${time(timestamp)} UTC.`),
     whole('Key', key, key_encoding),
     whole('Value', value, value_encoding),
     headers.length > 0 && table('Headers', HEADERS, headers),

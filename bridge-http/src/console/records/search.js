@@ -15,6 +15,16 @@ const ROWS = 100;
 const CHARACTERS = 10_000_000;
 
 /**
+ * Returns a condition with which the broker finds the records of a range by their devices' times, also the late ones.
+ * @param {number} fromMs @param {number} toMs @param {string} [where]
+ */
+function between(fromMs, toMs, where) {
+  const test = (/** @type {string} */ sign, /** @type {number} */ ms) =>
+    Number.isFinite(ms) && `time ${sign} '${new Date(ms).toISOString()}'`;
+  return [where?.trim() && `(${where})`, test('>=', fromMs), test('<', toMs)].filter(Boolean).join(' AND ');
+}
+
+/**
  * @param {import('../lib/view.js').View} view
  * @param {{title: string, topic: string, from?: string, where?: string, fromMs?: number, toMs?: number,
  *   columns?: import('../lib/table.js').Column<StoredRecord>[], none?: () => Node, tools?: () => Node[],
@@ -32,8 +42,12 @@ export function foundRecords(
   const isDone = () => reader.isAtEnd || isFull() || (hasLeftRange && !readsToEnd);
 
   const read = async () => {
-    // Only the broker's clock says what a time ago is.
-    if (from?.startsWith('-') && fromMs === -Infinity) fromMs = (await countRecords(view, 1)).from;
+    if (!reader.cursor && (from?.startsWith('-') || fromMs > -Infinity || toMs < Infinity)) {
+      const range = await countRecords(view, 1);
+      // Only the broker's clock says what a time ago is.
+      if (from?.startsWith('-') && fromMs === -Infinity) fromMs = range.from;
+      if (range.time) reader.selection = { where: between(fromMs, toMs, where) };
+    }
     const page = await reader.next(hasLeftRange ? 1000 : ROWS - rows.length);
     const within = page.filter(({ timestamp }) => fromMs <= Number(timestamp) && Number(timestamp) < toMs);
     hasLeftRange = page.length > 0 && page.every(({ timestamp }) => Number(timestamp) >= toMs);
