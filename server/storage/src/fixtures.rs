@@ -4,7 +4,8 @@
 use std::{path::Path, time::Duration};
 
 use bytes::Bytes;
-use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, builder};
+use tidemark_record::{BatchBuilder, BatchHeader, HEADER_LEN, Record, builder};
+use tidemark_wire::payload::{ClockId, PayloadClock};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -21,9 +22,24 @@ pub fn fresh() -> SimDisk {
     disk
 }
 
+/// The clock of every topic with settings for its payloads: the first byte of a value is its time.
+#[derive(Debug)]
+pub struct FirstByte;
+
+impl PayloadClock for FirstByte {
+    fn id(&self) -> ClockId {
+        ClockId(1)
+    }
+
+    fn read(&self, _: &Bytes, record: &Record<'_>, timestamp_ms: i64, times: &mut Vec<i64>) -> bool {
+        times.push(record.value.and_then(<[u8]>::first).map_or(timestamp_ms, |byte| (*byte).into()));
+        true
+    }
+}
+
 pub fn partitions_config(node_id: i32, retention_check_interval_ms: u64) -> PartitionsConfig {
     PartitionsConfig {
-        open_clock: |_| Ok(None),
+        open_clock: |_| Ok(Some(std::sync::Arc::new(FirstByte))),
         node_id,
         retention_check_interval_ms,
         producer_id_expiration_ms: 1000,

@@ -75,16 +75,22 @@ impl<'a> Plan<'a> {
             Some(source) => source.next(self.partition, from).await?,
             None => Step::Read(from..i64::MAX),
         };
-        let (source, end) = match (by_time, &mut self.batches) {
+        let (source, end, is_known) = match (by_time, &mut self.batches) {
             (Step::Read(run), _) if run.start > from => return Ok(Step::Skip(run.start)),
+            (Step::Read(run), Some(source)) => (source, run.end, true),
             // To index the times would read what the other index can skip.
-            (Step::Read(Range { end, .. }) | Step::Scan(_, end), Some(source)) => (source, end),
+            (Step::Scan(_, end), Some(source)) => (source, end, false),
             (step, _) => return Ok(step),
         };
-        Ok(match source.next(self.partition, from).await? {
-            Step::Read(run) if run.start >= end => Step::Skip(end),
-            Step::Read(run) => Step::Read(run.start..run.end.min(end)),
-            step => step,
+        Ok(match (source.next(self.partition, from).await?, &mut self.times) {
+            (Step::Read(run), _) if run.start < end => Step::Read(run.start..run.end.min(end)),
+            (Step::Read(_), _) if is_known => Step::Skip(end),
+            // The next file of times may be from before a power cut, and then begins within a batch.
+            (Step::Read(run), Some(times)) => match times.next(self.partition, run.start).await? {
+                Step::Skip(to) | Step::Read(Range { start: to, .. }) if to > run.start => Step::Skip(to),
+                _ => Step::Read(run),
+            },
+            (step, _) => step,
         })
     }
 }

@@ -27,11 +27,11 @@ use crate::{
     },
 };
 
-mod by_keys;
 mod full_disk;
 mod lagging;
 mod mirrored;
 mod recreated;
+mod searches;
 
 const DIR: &str = "/data/broker";
 const ID: Uuid = Uuid::from_u128(77);

@@ -1,22 +1,30 @@
-//! A read by the index of keys equals a scan, whatever has happened to the log and to the index.
+//! A read by any index equals a scan, whatever has happened to the log and to the index.
 
-use std::io::IoSlice;
+use std::{collections::BTreeMap, io::IoSlice};
 
 use tidemark_record::{BatchHeader, Compression, EndTransactionMarker, Records, TransactionResult, builder};
-use tidemark_wire::wanted_keys::WantedKeys;
+use tidemark_wire::{
+    payload::{ClockId, PayloadClock},
+    wanted_keys::WantedKeys,
+    wanted_records::WantedRecords,
+};
 
 use super::*;
 use crate::{
+    fixtures::FirstByte,
     log::search::whole_batches,
     os::disk::OpenMode,
     partition::search::{Search, Wanted},
 };
 
-const SETTINGS: [(&str, &str); 4] = [
+const INDEXES: [&str; 3] = [".keys", ".times", ".latest"];
+/// Every second seed has the last one.
+const SETTINGS: [(&str, &str); 5] = [
     ("cleanup.policy", "compact,delete"),
     ("min.cleanable.dirty.ratio", "0"),
     ("segment.ms", "1000"),
     ("write.caching", "true"),
+    ("tidemark.payload", "json"),
 ];
 
 /// The offset, the time and the key of a record.
@@ -44,43 +52,42 @@ async fn write(partition: &Partition, random: &Random, mut builder: BatchBuilder
     committed(partition.append(&builder.build().unwrap(), &AppendOptions::coordinator()).unwrap()).await;
 }
 
-fn matches(header: &BatchHeader, batch: &[u8], from: i64, wanted: &str, found: &mut Vec<Found>) {
-    for record in
-        Records::new(&builder::inflated(header, batch, 1 << 20).unwrap(), header.records_count).map(Result::unwrap)
-    {
-        let (offset, key) =
-            (header.base_offset + i64::from(record.offset_delta), String::from_utf8_lossy(record.key.unwrap()));
-        if offset >= from && (key == wanted || wanted.ends_with('/') && key.starts_with(wanted)) {
-            found.push((offset, header.base_timestamp + record.timestamp_delta, key.into()));
+fn add(header: &BatchHeader, batch: &[u8], (from, clock): (i64, ClockId), found: &mut Vec<Found>) {
+    let records = Bytes::copy_from_slice(&builder::inflated(header, batch, 1 << 20).unwrap());
+    for record in Records::new(&records, header.records_count).map(Result::unwrap).filter(|_| !header.is_control()) {
+        let offset = header.base_offset + i64::from(record.offset_delta);
+        let mut times = vec![header.base_timestamp + record.timestamp_delta];
+        if clock != ClockId::TIMESTAMP {
+            FirstByte.read(&records, &record, times[0], &mut times);
         }
+        found.extend(
+            times
+                .pop()
+                .filter(|_| offset >= from)
+                .map(|ms| (offset, ms, String::from_utf8_lossy(record.key.unwrap()).into())),
+        );
     }
 }
 
 /// Reads as the Fetch handler does: by the index, and in the ordinary way where that gives nothing.
-async fn read(
-    partition: &Partition,
-    mut from: i64,
-    (wanted, read_committed): (&str, bool),
-    bytes_max: Option<usize>,
-) -> Vec<Found> {
-    let end = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
-    let (keys, mut found) = (WantedKeys::new([wanted]).unwrap(), Vec::new());
+async fn read(partition: &Partition, mut from: i64, wanted: Wanted<'_>, bytes_max: Option<usize>) -> Vec<Found> {
+    let end = if wanted.read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
+    let clock = partition.topic_clock().id();
+    let mut found = Vec::new();
     while from < end {
-        let mut search = Search::new(Wanted { keys: Some(&keys), may_index_keys: true, records: None, read_committed });
-        let thinned = if let Some(bytes_max) = bytes_max {
-            search.read(partition, from..end, bytes_max).await
-        } else {
-            Bytes::new()
+        let thinned = match bytes_max {
+            Some(bytes_max) => Search::new(wanted).read(partition, from..end, bytes_max).await,
+            None => Bytes::new(),
         };
         for (header, batch) in whole_batches(&thinned, from, end) {
             tidemark_record::batch::verify(batch).unwrap();
             assert_eq!(header.partition_leader_epoch, partition.epoch_before(header.next_offset()).unwrap());
-            matches(&header, batch, std::mem::replace(&mut from, header.next_offset()), wanted, &mut found);
+            add(&header, batch, (std::mem::replace(&mut from, header.next_offset()), clock), &mut found);
         }
         if thinned.is_empty() {
-            let listed = partition.list_batches(from..end, read_committed).unwrap();
+            let listed = partition.list_batches(from..end, wanted.read_committed).unwrap();
             for one in listed.iter().filter(|one| !one.is_aborted) {
-                matches(&one.header, &one.slice.read().unwrap(), from, wanted, &mut found);
+                add(&one.header, &one.slice.read().unwrap(), (from, clock), &mut found);
             }
             from = listed.last().map_or(end, |last| last.header.next_offset());
         }
@@ -88,8 +95,48 @@ async fn read(
     found
 }
 
+/// Asks one question of each kind. Returns the records in their answers, and those that the indexes have saved.
+async fn compare(partition: &Partition, random: &Random) -> [usize; 2] {
+    let key = key(random);
+    let key = [&key[..], &key[..=key.find('/').unwrap()], &key[..=key.rfind('/').unwrap()]][random.below(3) as usize];
+    let clock = partition.topic_clock().id();
+    let from = random.below(2) as i64 * random.below(partition.high_watermark() as u64 + 1) as i64;
+    let from = from.max(partition.log_start_offset());
+    let first_ms =
+        if clock == ClockId::TIMESTAMP { NOW + 2000 * random.below(4) as i64 - 8 } else { random.below(256) as i64 };
+    let times = first_ms..first_ms + 1 + random.below(4) as i64;
+    let keys = WantedKeys::new([key]).unwrap();
+    let by_time = WantedRecords { clock, times: Some(times.clone()), latest_among: None };
+    let by_age = WantedRecords { clock, times: None, latest_among: Some(from..partition.last_stable_offset()) };
+    let has_key = |own: &str| own == key || key.ends_with('/') && own.starts_with(key);
+    let latest = |mut all: Vec<Found>| {
+        all.sort_by_key(|(_, ms, _)| (clock != ClockId::TIMESTAMP).then_some(*ms));
+        BTreeMap::from_iter(all.into_iter().map(|one| (one.2.clone(), one))).into_values().collect()
+    };
+    let mut counts = [0; 2];
+    for (keys, records) in
+        [(Some(&keys), None), (None, Some(&by_time)), (Some(&keys), Some(&by_time)), (None, Some(&by_age))]
+    {
+        let is_latest = records == Some(&by_age);
+        let wanted = Wanted { keys, may_index_keys: true, records, read_committed: is_latest || random.below(2) == 0 };
+        let answer = |mut all: Vec<Found>| {
+            all.retain(|(_, ms, own)| {
+                (keys.is_none() || has_key(own)) && (records != Some(&by_time) || times.contains(ms))
+            });
+            if is_latest { latest(all) } else { all }
+        };
+        let scanned = read(partition, from, wanted, None).await;
+        let searched = read(partition, from, wanted, Some(1 << random.below(16))).await;
+        counts[1] += usize::from(keys.is_none()) * (scanned.len() - searched.len());
+        let expected: Vec<Found> = answer(scanned);
+        assert_eq!(answer(searched), expected, "{wanted:?} from {from}");
+        counts[0] += expected.len();
+    }
+    counts
+}
+
 fn damage(fixture: &Fixture, random: &Random) {
-    let files = fixture.files(".keys");
+    let files = fixture.files(INDEXES[random.below(3) as usize]);
     let Some((name, len @ 1..)) = files.get(random.below(files.len().max(1) as u64) as usize) else { return };
     let path = Path::new(DIR).join("t-0").join(name);
     let file = fixture.disk.open(&path, OpenMode::ReadWrite).unwrap();
@@ -102,17 +149,21 @@ fn damage(fixture: &Fixture, random: &Random) {
 
 #[tokio::test]
 #[ignore = "it takes long: .ci/run suites"]
-async fn a_read_by_the_index_equals_a_scan() {
-    let (mut found, mut merged, mut lost, mut compacted) = (0, false, false, false);
-    for seed in 0..std::env::var("SEEDS").map_or(8, |count| count.parse().unwrap()) {
-        let (random, (mut fixture, _), mut open) = (Random::seeded(seed), Fixture::topic(&SETTINGS), Vec::new());
+async fn a_read_by_an_index_equals_a_scan() {
+    let [mut found, mut saved] = [0; 2];
+    let [mut merged, mut lost, mut compacted] = [false; 3];
+    for seed in 0..std::env::var("SEEDS").map_or(6, |count| count.parse().unwrap()) {
+        eprintln!("seed {seed}");
+        let random = Random::seeded(seed);
+        let (mut fixture, _) = Fixture::topic(&SETTINGS[..4 + seed as usize % 2]);
+        let mut open = Vec::new();
         for step in 0..60 {
             let partition = fixture.partition();
             match random.below(14) {
                 0 => damage(&fixture, &random),
                 1 => {
                     // The index outlives the end of the log, whose offsets are then used again.
-                    for (name, _) in fixture.files(".keys") {
+                    for (name, _) in INDEXES.into_iter().flat_map(|suffix| fixture.files(suffix)) {
                         fixture
                             .disk
                             .open(&Path::new(DIR).join("t-0").join(name), OpenMode::ReadWrite)
@@ -155,27 +206,13 @@ async fn a_read_by_the_index_equals_a_scan() {
                     }
                 }
             }
-            let (partition, key) = (fixture.partition(), key(&random));
-            let wanted = match random.below(3) {
-                0 => &key[..],
-                1 => &key[..=key.find('/').unwrap()],
-                _ => &key[..=key.rfind('/').unwrap()],
-            };
-            let from = partition
-                .log_start_offset()
-                .max(random.below(2) as i64 * random.below(partition.high_watermark() as u64 + 1) as i64);
-            let (asked, bytes_max) = ((wanted, random.below(2) == 0), 1 << random.below(16));
-            let scanned = read(&partition, from, asked, None).await;
-            assert_eq!(
-                read(&partition, from, asked, Some(bytes_max)).await,
-                scanned,
-                "seed {seed}, step {step}, {asked:?} from {from}"
-            );
-            found += scanned.len();
+            let [answered, skipped] = compare(&fixture.partition(), &random).await;
+            found += answered;
+            saved += skipped;
             merged |= !fixture.files("-1.keys").is_empty();
         }
     }
-    assert_eq!((found > 1000, merged, lost, compacted), (true, true, true, true));
+    assert_eq!([found > 1000, saved > 1000, merged, lost, compacted], [true; 5]);
 }
 
 #[tokio::test]
