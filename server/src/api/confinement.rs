@@ -36,8 +36,13 @@ const RESET_QUEUE: i16 = ApiKey::AlterShareGroupOffsets as i16;
 const ALTER_SETTINGS: i16 = ApiKey::IncrementalAlterConfigs as i16;
 
 /// The beginnings of the settings that an edge may change. None of them removes a record or multiplies files.
-const FOLLOWING_SETTINGS: [&str; 4] =
-    ["compression.", "max.message.bytes", "message.timestamp.", tidemark_wire::edge::PRIORITY];
+const FOLLOWING_SETTINGS: [&str; 5] = [
+    "compression.",
+    "max.message.bytes",
+    "message.timestamp.",
+    tidemark_wire::edge::PRIORITY,
+    tidemark_wire::payload::FORMAT,
+];
 /// The settings that an edge may choose only for a new copy, which has no history yet.
 const INITIAL_SETTINGS: [&str; 5] = [
     "cleanup.policy",
