@@ -28,6 +28,9 @@ pub fn open_clock(settings: &PayloadSettings) -> Result<Option<Arc<dyn PayloadCl
         };
         QueryError { clause: key, ..error }.summary()
     };
+    if settings.format == "protobuf" && settings.proto.is_empty() {
+        return Err(format!("{}: protobuf needs the .proto file in {}", payload::FORMAT, payload::PROTO));
+    }
     let query = Query::with_settings(Clauses::default(), settings).map_err(invalid)?;
     if query.clock.as_ref().is_some_and(|clock| clock.expression.is_constant()) {
         return Err(format!("{}: a constant is the time of no record; name a field, such as value.at", payload::TIME));

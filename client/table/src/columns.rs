@@ -210,7 +210,8 @@ impl Columns {
     fn fit<'a>(&self, cells: &mut Cells<'a>, number: usize, value: Value<'a>) -> Option<Value<'a>> {
         for further in &self.list[number].further {
             let kind = self.list[*further].kind;
-            let cell = kind.fit(value.clone(), self.keeps_digits).or_else(|| kind.fit_unquoted(&value));
+            let cell =
+                kind.fit(value.clone(), self.keeps_digits).or_else(|| kind.fit_unquoted(&value, self.keeps_digits));
             cells.values[*further] = cell.unwrap_or(Value::Null);
         }
         let Column { kind, further, .. } = &self.list[number];
@@ -219,7 +220,7 @@ impl Columns {
         if let Some(unit) = kind.time_unit().filter(|_| has_count()) {
             return Value::from_nanoseconds(value.nanoseconds()?.div_euclid(unit) * unit);
         }
-        let unquoted = kind.fit_unquoted(&value);
+        let unquoted = kind.fit_unquoted(&value, self.keeps_digits);
         cells.has_unquoted |= unquoted.is_some();
         unquoted.or_else(|| kind.fit(value, self.keeps_digits))
     }

@@ -33,6 +33,7 @@ pub(crate) struct Held {
     bytes: usize,
     records: u64,
     rows_min: u64,
+    records_max: u64,
 }
 
 impl Held {
@@ -45,6 +46,8 @@ impl Held {
             bytes: 0,
             records: 0,
             rows_min: config.sample,
+            // Who asks for a small sample wants no columns from other records.
+            records_max: if config.sample < ExportConfig::default().sample { 0 } else { RECORDS_MAX },
         }
     }
 
@@ -76,6 +79,6 @@ impl Held {
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes >= BYTES_MAX || self.records >= RECORDS_MAX && self.rows.len() as u64 >= self.rows_min
+        self.bytes >= BYTES_MAX || self.records >= self.records_max && self.rows.len() as u64 >= self.rows_min
     }
 }

@@ -49,10 +49,14 @@ impl Kind {
     }
 
     /// Returns the cell for a number in quotes.
-    pub fn fit_unquoted(self, value: &Value<'_>) -> Option<Value<'static>> {
+    pub fn fit_unquoted(self, value: &Value<'_>, keeps_digits: bool) -> Option<Value<'static>> {
+        let number = value.unquoted()?;
         match self {
-            Self::Integer => value.unquoted()?.integer().map(Value::Integer),
-            Self::Double => value.unquoted()?.exact_double().map(Value::Double),
+            Self::Integer => number.integer().map(Value::Integer),
+            Self::Double if keeps_digits && let Some(whole) = number.exact_double().and(number.integer()) => {
+                Some(Value::Integer(whole))
+            }
+            Self::Double => number.exact_double().map(Value::Double),
             _ => None,
         }
     }
@@ -120,7 +124,7 @@ impl Votes {
             self.has_nanos |= count % 1000 != 0;
         }
         self.not_finite += u64::from(value.not_finite().is_some());
-        self.quoted += u64::from(Kind::Double.fit_unquoted(value).is_some());
+        self.quoted += u64::from(Kind::Double.fit_unquoted(value, false).is_some());
         match value {
             Value::Boolean(_) => self.booleans += 1,
             Value::Text(_) => self.texts += 1,

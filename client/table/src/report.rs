@@ -106,11 +106,15 @@ impl Report {
 
     /// Returns the error of a strict export.
     pub(crate) fn require_fit(&self) -> Result<(), ExportError> {
-        let mut counts = [&self.undecoded, &self.partly_decoded, &self.misfits]
-            .into_iter()
-            .chain(self.tally.failures())
-            .chain([self.tally.untimed(), self.tally.unquoted()]);
-        counts.find(|count| count.records > 0).map_or(Ok(()), |count| Err(ExportError::Misfit(count.first.clone())))
+        let explained = [&self.undecoded, &self.partly_decoded, &self.misfits].into_iter().chain(self.tally.failures());
+        let others = [
+            (self.tally.untimed(), ": it lacks the time that its topic names"),
+            (self.tally.unquoted(), ": it has a number in quotes"),
+        ];
+        let mut counts = explained.map(|count| (count, "")).chain(others);
+        counts
+            .find(|(count, _)| count.records > 0)
+            .map_or(Ok(()), |(count, cause)| Err(ExportError::Misfit(count.first.clone() + cause)))
     }
 
     /// Returns the counts by their stable names.

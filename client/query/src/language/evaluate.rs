@@ -89,6 +89,11 @@ impl Expression {
                 }
                 match operator {
                     Operator::ToLocalTimestamp(zone) => local_time(&first, &second, zone, row.record.timestamp_ms),
+                    Operator::Arithmetic(_) | Operator::Abs | Operator::Floor | Operator::Round
+                        if matches!((&first, &second), (Value::Text(_), _) | (_, Value::Text(_))) =>
+                    {
+                        with_unquoted(row, [&first, &second], |first, second| apply(operator, first, second))
+                    }
                     _ => apply(operator, first, &second),
                 }
                 .unwrap_or_else(|| row.unreadable())
@@ -136,11 +141,27 @@ fn compare(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>) -> Option<Ordering
     if one.is_null() || other.is_null() {
         return None;
     }
-    let order = one.compare(other);
+    let order = one.compare(other).or_else(|| with_unquoted(row, [one, other], |one, other| one.compare(other)));
     if order.is_none() {
         row.unreadable();
     }
     order
+}
+
+/// Tries again what has failed, if a device has put one of the numbers in quotes.
+#[cold]
+fn with_unquoted<T>(
+    row: &Row<'_>,
+    values: [&Value<'_>; 2],
+    attempt: impl FnOnce(Value<'static>, &Value<'_>) -> Option<T>,
+) -> Option<T> {
+    let [one, other] = values.map(|value| match value {
+        Value::Time(_) => None,
+        _ => value.number().or_else(|| value.unquoted()?.number()),
+    });
+    let result = attempt(one?, &other?)?;
+    row.note_unquoted();
+    Some(result)
 }
 
 pub(super) fn any(truths: impl Iterator<Item = Option<bool>>) -> Option<bool> {
