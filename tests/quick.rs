@@ -123,6 +123,7 @@ mod replay {
     pub mod csv;
     pub mod exports;
     pub mod keys;
+    pub mod right_or_kept;
     pub mod setup;
 }
 mod replication {

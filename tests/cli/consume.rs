@@ -163,7 +163,7 @@ fn common_time_formats_work_and_an_empty_range_is_explained() {
     let hour_ago = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() - 3600;
     assert_eq!(values(&broker, &["--from", &format!("@{hour_ago}")]), "new");
     let as_offset = tidemark(&broker, &["consume", "t", "--from", &hour_ago.to_string()]);
-    assert!(as_offset.err.contains(&format!("a time is written @{hour_ago}")), "{as_offset:?}");
+    assert!(as_offset.err.contains("so it counts as the time 20") && as_offset.out == "new\n", "{as_offset:?}");
     let empty = tidemark(&broker, &["consume", "t", "--from", "5h", "--to", "4h"]);
     assert!(
         empty.err.contains("topic t has no records from 20") && empty.err.contains("the newest is from 20"),

@@ -64,6 +64,8 @@ pub fn queries() -> Vec<Vec<u8>> {
         "COALESCE(value.x, 1) AS c, ROUND(value.t, 1) AS r, ABS(value.n) AS a, FLOOR(value.t) AS f, UPPER(key) AS u",
         "UNNEST(value.a) AS e, CASE WHEN value.on THEN 1 ELSE CASE key WHEN 'a' THEN 2 END END AS c",
         "COUNT(*) + SUM(value.n) AS s, AVG(UNNEST(value.a)) AS a, MAX(timestamp) AS m, LAST(value.loc) AS l",
+        "INCREASE(value.n, key) AS i, PERCENTILE(UNNEST(value.a), 99.9) AS p, MEDIAN(value.t) AS m",
+        "MQTT_LEVEL(-1) AS l, METRIC('a/b') AS m, time AS x, TO_TIMESTAMP(value.at, 'Europe/Berlin') AS z",
     ];
     texts.iter().map(|text| format!("{text}\n{value}").into_bytes()).collect()
 }
@@ -131,12 +133,15 @@ pub fn payload(bytes: &[u8]) {
     if let Some(Ok(Some(_))) =
         futures_util::FutureExt::now_or_never(Decoder::offline(&query).decode("t", 0, &mut record))
     {
-        record.value.iter().for_each(|json| assert_json(json));
+        // Influx's lines stay lines.
+        let values = record.value.iter().flat_map(|json| json.split(|byte| *byte == b'\n' && text == "influx"));
+        values.for_each(assert_json);
     }
 }
 
 pub fn payloads() -> Vec<Vec<u8>> {
-    let all: [&[u8]; 6] = [
+    let all: [&[u8]; 7] = [
+        b"influx\nmy\\ oven,hall=a t=-1.5,n=7i,on=T,s=\"x\\\"\" 1798400000000000000\n# note\nm v=1u",
         b"cbor\n\xa3\x61t\xf9\x4d\x60\x01\x82\xf6\x42ab\x62at\xc1\x1a\x65\x00\x00\x00",
         b"senml\n[{\"bn\":\"a/\",\"bt\":1.7e9,\"bv\":2},{\"n\":\"t\",\"v\":1.5,\"t\":-1}]",
         b"senml\n\x81\xa3\x21\x61a\x00\x61t\x02\x15",

@@ -10,4 +10,4 @@ mod formats;
 mod reports;
 mod scenarios;
 mod secured;
-mod setup;
+pub mod setup;

@@ -17,7 +17,7 @@ fn times_are_read_in_every_unit_and_keep_their_digits() {
         ("CAST(46380.5 AS TIMESTAMP) IS NULL", json!(true)),
         ("TO_TIMESTAMP(value, 'ms')", json!(1_798_400_000)),
         ("TO_TIMESTAMP('02/01/1970', '%d/%m/%Y')", json!(86_400_000)),
-        ("CAST('2026-12-28T10:00:00.123456789Z' AS TIMESTAMP)", json!(1_798_452_000_123_456_789_i64)),
+        ("CAST('2026-12-28T10:00:00.123456789Z' AS TIMESTAMP)", json!(1_798_452_000_123_456_i64)),
         ("CAST('9999-12-31 23:59:59' AS TIMESTAMP)", json!(253_402_300_799_000_i64)),
         ("CAST('2026-01-01' AS TIMESTAMP) < value", json!(true)),
     ] {

@@ -37,23 +37,24 @@ fn a_record_that_does_not_fit_is_kept_whole_and_counted() {
         r#"{"t":9007199254740993}"#,
         r#"{"t":0.12345678901234567890123}"#,
         r#"{"id":1.5}"#,
-        r#"{"loc":7}"#,
         r#"{"t":1,"t":2}"#,
-        r#"{"on":false,"new":1}"#,
         "not JSON",
     ];
-    let values = [&[usual, r#"{"t":21.5}"#][..], &misfits, &[usual]].concat();
+    let values =
+        [&[usual, r#"{"t":21.5}"#][..], &misfits, &[r#"{"loc":7}"#, r#"{"on":false,"new":1}"#, usual]].concat();
     let broker = with_lines(1, &values.iter().map(|value| format!("k:{value}\n")).collect::<String>());
     let Table { rows, footer } = table(&broker, "t --sample 1");
     let first = json!({"t": 21.0, "id": 9_007_199_254_740_993_i64, "on": true, "loc.hall": "a", "list": "[1,2]"});
     assert_eq!([cells(&rows[0]), cells(&rows[1])], [first, json!({"t": 21.5})]);
-    assert_eq!(column(&rows[2..10], "_raw"), json!(misfits));
-    assert_eq!((&rows[8]["on"], &footer["misfits"]), (&json!(false), &json!(8)));
+    assert_eq!(column(&rows[2..8], "_raw"), json!(misfits));
+    // Only Parquet can add columns while it is written.
+    assert_eq!([cells(&rows[8]), cells(&rows[9])], [json!({"loc": 7.0}), json!({"on": false, "new": 1.0})]);
+    assert_eq!(footer["misfits"], 6);
 
     assert!(run(&broker, "export t --sample 1").err.contains("8 records did not fit the columns"));
     run(&broker, "export t --sample 1 --strict").fails_with("offset 2: field \"t\"");
     assert_eq!(get(&broker, "t/records.csv?sample=1&strict=true").status, 422);
-    assert_eq!(table(&broker, "t --sample all").rows[8]["new"], 1.0);
+    assert_eq!(objects(run(&broker, "export t --sample all --format ndjson").success())[9]["new"], 1);
     let cast = table(&broker, r#"t --select "CAST(value.t AS INTEGER) AS t" --to 2"#).rows;
     assert_eq!([cells(&cast[0]), cells(&cast[1])], [json!({"t": 21}), json!({"_raw": r#"{"t":21.5}"#})]);
 }
@@ -173,5 +174,5 @@ fn a_range_that_cannot_have_records_is_named() {
         assert!(run(&broker, &format!("consume t --from {from} --to {to}")).err.contains("swap --from and --to"));
         assert_eq!(get(&broker, &format!("t/records.csv?from={from}&to={to}")).status, 400);
     }
-    assert!(run(&broker, "export t --from 20261224").err.contains("no partition has reached offset 20261224"));
+    assert!(run(&broker, "export t --from 999").err.contains("no record from offset 999 exists"));
 }

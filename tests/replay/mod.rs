@@ -3,12 +3,16 @@
 
 mod avro;
 mod cells;
+mod corrections;
 mod csv;
 mod downloads;
 mod exports;
 mod filters;
 mod incremental;
 mod keys;
+mod meaning;
+mod patterns;
+mod right_or_kept;
 mod routes;
 pub mod setup;
 mod summaries;

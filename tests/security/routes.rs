@@ -43,3 +43,38 @@ fn a_route_needs_the_permissions_of_its_creator_and_stops_without_them() {
     stops("User:ann was deleted");
     broker.run("route remove r").success();
 }
+
+#[test]
+fn a_pattern_stands_for_the_topics_that_its_creator_may_read() {
+    let broker = SecureBroker::start("");
+    let has = |values: &str| until(values, || broker.run("consume b --read-committed").success() == values);
+    let as_ann = |line: &str| broker.run(&format!("{line} --client-config ann.properties"));
+    for line in ["produce own.t 1", "produce seen.t 2", "produce secret.t 3", "topic create b"] {
+        broker.run(line).success();
+    }
+    broker.add_user("ann", "a long enough password");
+    for permission in ["read own.t", "describe seen.t", "write b"] {
+        broker.run(&format!("acl allow ann {permission}")).success();
+    }
+    let added = as_ann("route add r --from *.t --to b");
+    assert!(added.err.contains("it leaves out topic seen.t, which"), "{added:?}");
+    has("1\n");
+    broker.run("acl remove ann read own.t").success();
+    broker.run("produce own.t 4").success();
+    broker.run("acl allow ann read seen.t").success();
+    has("1\n2\n");
+    broker.run("acl allow ann read own.t").success();
+    has("1\n2\n4\n");
+    assert!(!as_ann("route list --json").success().contains("secret"));
+}
+
+#[test]
+fn who_may_read_a_topic_learns_what_its_records_mean_but_no_other_setting() {
+    let broker = SecureBroker::start("");
+    broker.run("topic create t -c tidemark.payload.time=value -c retention.ms=7200000").success();
+    broker.run("produce t 1700000000").success();
+    broker.add_user("ann", "a long enough password");
+    broker.run("acl allow ann read t").success();
+    assert_eq!(broker.run("consume t --to 2024-01-01 --client-config ann.properties").success(), "1700000000\n");
+    broker.run("topic config get t --client-config ann.properties").fails_with("AUTHORIZATION_FAILED");
+}

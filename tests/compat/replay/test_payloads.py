@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 import cbor2
 import polars
 import pysparkplug as sparkplug
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from program import BOOTSTRAP, tidemark, write
 
 AT = datetime(2026, 11, 1, 10, tzinfo=UTC)
@@ -98,3 +99,52 @@ def test_an_alias_of_sparkplug_has_the_name_and_the_type_from_the_last_birth():
     tidemark("route", "add", "named", "--from", "plc", "--to", "named", "--start", "latest", *query)
     send(None, -9)
     assert rows("named", "--follow", "--from", "earliest", "-n", 1) == [("line", "speed", -9)]
+
+
+def send_sparkplug(producer, topic, node, kind, metrics):
+    payload = kind(AT_MS, 0, tuple(metrics)).encode(include_dtypes=kind is sparkplug.NBirth)
+    producer.produce(topic, payload, f"spBv1.0/plant/{kind.__name__.upper()}/{node}")
+
+
+def int16(name, alias, value):
+    return sparkplug.Metric(AT_MS, name, sparkplug.DataType.INT16, value=value, alias=alias)
+
+
+def test_an_incremental_export_remembers_a_birth_that_retention_has_deleted(tmp_path):
+    tidemark("topic", "create", "born", "-c", "tidemark.payload=sparkplug")
+    producer = Producer({"bootstrap.servers": BOOTSTRAP})
+    select = ["--select", "UNNEST(value.metrics).name, UNNEST(value.metrics).value"]
+    send_sparkplug(producer, "born", "line", sparkplug.NBirth, [int16("temp", 5, 3)])
+    assert producer.flush(60) == 0
+    tidemark("export", "born", *select, "-o", f"{tmp_path}/")
+    send_sparkplug(producer, "born", "line", sparkplug.NData, [int16(None, 5, -18)])
+    assert producer.flush(60) == 0
+    admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
+    for deleted in admin.delete_records([TopicPartition("born", 0, 1)]).values():
+        deleted.result()
+    tidemark("export", "born", *select, "-o", f"{tmp_path}/")
+    table = polars.read_parquet(f"{tmp_path}/born*/**/*.parquet").sort("value")
+    assert table.select("name", "value").rows() == [("temp", -18), ("temp", 3)]
+    # Without the birth, the sign is unknown.
+    assert rows("born", "--select", "value.metrics[0].value, value.metrics[0].bits") == [(None, 2**16 - 18)]
+
+
+def test_all_nodes_of_a_large_plant_keep_their_births():
+    tidemark("topic", "create", "plant", "-c", "tidemark.payload=sparkplug")
+    producer = Producer({"bootstrap.servers": BOOTSTRAP})
+    for node in range(300):
+        metrics = (int16(f"Line {node}/Station {alias}/Temperature", alias, 0) for alias in range(1, 501))
+        send_sparkplug(producer, "plant", node, sparkplug.NBirth, metrics)
+    for node in range(300):
+        send_sparkplug(producer, "plant", node, sparkplug.NData, [int16(None, 500, -node)])
+    assert producer.flush(60) == 0
+    found = rows("plant", "--where", "value.type = 'NDATA'", "--select", "value.metrics[0].name, value.metrics[0].value")
+    assert found == [(f"Line {node}/Station 500/Temperature", -node) for node in range(300)]
+
+
+def test_a_member_of_a_template_is_selected_by_its_name():
+    payload = sparkplug._protobuf.Payload(timestamp=AT_MS)
+    motor = payload.metrics.add(name="Motor 1", datatype=19).template_value
+    motor.metrics.add(name="rpm", datatype=2, int_value=2**32 - 18)
+    write("templates", [("spBv1.0/plant/NBIRTH/line", payload.SerializeToString())])
+    assert rows("templates", "--payload", "sparkplug", "--select", "METRIC('Motor 1/rpm')") == [(-18,)]

@@ -1,0 +1,106 @@
+//! With `--late correct`, the last row of each window and group is that of all records.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use harness::{Broker, Process, now_ms, topics::delete_below, until};
+use serde_json::{Value, json};
+
+use super::setup::{command, objects, run, with_lines, write};
+use crate::{edge::sites::await_output, mqtt::setup::power_cut, program};
+
+pub const NAMED: &str = "-c tidemark.payload=json -c tidemark.payload.time=value.at";
+pub const SUMS: &str =
+    r#"--window 1h --group-by key --select "COUNT(*) AS n, LAST(value.kwh) AS last, INCREASE(value.kwh) AS kwh""#;
+
+/// Returns a meter's readings for these minutes of a day that has ended.
+pub fn minutes(meter: &str, minutes: Range<i64>) -> String {
+    let begun_ms = 1_790_000_000_000 / 86_400_000 * 86_400_000;
+    minutes
+        .map(|minute| format!("{meter}:{}\n", json!({"at": begun_ms + minute * 60_000, "kwh": minute % 200})))
+        .collect()
+}
+
+/// Returns the last row of each window and key.
+pub fn final_rows(broker: &Broker, line: &str) -> BTreeMap<String, Value> {
+    let all = objects(run(broker, line).success()).into_iter();
+    all.map(|row| {
+        (format!("{}{}", row["window_start"], row["key"]), json!([row["n"], row["last"].as_f64(), row["kwh"].as_f64()]))
+    })
+    .collect()
+}
+
+pub fn await_equal(broker: &Broker, source: &str) {
+    let expected = final_rows(broker, &format!("export {source} {SUMS} --format ndjson"));
+    until("the route has the rows of the range", || final_rows(broker, "consume u --read-committed") == expected);
+}
+
+#[test]
+fn a_device_that_was_offline_for_three_hours_gets_its_rows() {
+    let broker = program::broker().environment("TIDEMARK_TEST_DISK", "cut").start();
+    run(&broker, &format!("topic create t -p 2 {NAMED}")).success();
+    write(&broker, "t", &[minutes("steady", 0..360), minutes("offline", 0..90), minutes("offline", 270..360)].concat());
+    run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct")).success();
+    await_equal(&broker, "t");
+    let line = format!("consume t --follow --from earliest {SUMS} --grace 100ms --late correct");
+    let follower = Process::start(command(broker.kafka(), &line));
+    follower.await_text(r#""key":"offline","n":30"#);
+    write(&broker, "t", &minutes("offline", 90..150));
+    follower.await_text(r#""key":"offline","n":60,"last":119"#);
+    await_equal(&broker, "t");
+    assert!(run(&broker, "consume u --json").success().contains(r#"{"name":"corrected","value":"true"}"#));
+
+    write(&broker, "t", &minutes("offline", 150..270));
+    let broker = power_cut(broker);
+    await_equal(&broker, "t");
+    assert_eq!(run(&broker, "route list --json").json()["late_records"], 0);
+}
+
+#[test]
+fn no_row_is_corrected_from_a_part_of_its_records() {
+    let broker = with_lines(1, "");
+    run(&broker, "topic config set t tidemark.payload.time=value.at").success();
+    write(&broker, "t", &minutes("a", 0..180));
+    run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct")).success();
+    await_equal(&broker, "t");
+    let before = final_rows(&broker, "consume u");
+    delete_below(&broker, "t", 0, 30);
+    write(&broker, "t", &minutes("a", 10..11));
+    await_output(&broker, "route list --json", r#""late_records":1"#);
+    assert_eq!(final_rows(&broker, "consume u"), before);
+
+    run(&broker, "topic create state -c cleanup.policy=compact").success();
+    run(&broker, "route add s --from state --to v --window 1h --late correct").fails_with("compacted");
+}
+
+#[test]
+fn a_route_that_begins_at_a_time_writes_no_row_for_an_earlier_window() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    write(&broker, "t", &minutes("a", 0..180));
+    let start = "--start 2026-09-21T04:00 --time-zone Europe/Berlin";
+    run(&broker, &format!("route add r --from t --to u --window 1h --grace 100ms --late correct {start}")).success();
+    write(&broker, "t", &[minutes("b", 0..1), minutes("b", 120..121)].concat());
+    await_output(&broker, "consume u", r#""count":61"#);
+    let rows = objects(run(&broker, "consume u").success());
+    assert!(rows.iter().all(|row| row["window_start"] == "2026-09-21T04:00:00.000+02:00"), "{rows:?}");
+    let advice = run(&broker, "route remove r").err;
+    assert!(advice.contains("--start 2026-09-21T03:00:00.000Z"), "{advice}");
+}
+
+#[test]
+fn a_route_follows_the_settings_of_its_topic_and_repeats_nothing() {
+    let broker = with_lines(1, "k:{\"t\":1}\n");
+    run(&broker, r#"route add r --from t --to u --select "COALESCE(value.t, value.fields.t) AS t""#).success();
+    await_output(&broker, "consume u --read-committed", "1");
+    for (format, line, expected) in
+        [("influx", format!("k:m t=2 {}\n", now_ms()), "12"), ("json", "k:{\"t\":3}\n".to_owned(), "123")]
+    {
+        run(&broker, &format!("topic config set t tidemark.payload={format}")).success();
+        until("the route has started again", || broker.printed().matches("the route starts").count() == expected.len());
+        write(&broker, "t", &line);
+        until(expected, || {
+            run(&broker, "consume u --read-committed").success().matches(char::is_numeric).collect::<String>()
+                == expected
+        });
+    }
+}
