@@ -55,6 +55,51 @@ fn a_backlog_over_mqtt_counts_for_its_own_days() {
 }
 
 #[test]
+fn the_urls_for_grafana_give_a_plot_and_the_last_values() {
+    let broker = with_lines(1, "");
+    run(&broker, "topic create sensors -c tidemark.payload.time=value.at").success();
+    let line =
+        |(key, seconds, t): (&str, i64, i64)| format!("{key}:{}\n", json!({"at": 1_700_000_040 + seconds, "t": t}));
+    write(&broker, "sensors", &[("a", 60, 5), ("a", 0, 1), ("a", 1, 2), ("b", 120, 9)].map(line).concat());
+    let urls = include_str!("../../docs/grafana.md")
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("http://localhost:8080/v1/streams/"));
+    let filled = |url: &str| {
+        url.replace("${__from}", "1700000040000")
+            .replace("${__to}", "1700000160000")
+            .replace("${__interval_ms}", "60000")
+    };
+    let tables = Vec::from_iter(urls.map(|url| String::from_utf8(get(&broker, &filled(url)).body).unwrap()));
+    let plot = "window_start,key,t,_raw\n2023-11-14T22:14:00.000Z,a,1.5,\n2023-11-14T22:15:00.000Z,a,5.0,\n";
+    assert_eq!(tables, [plot, "key,time,t,_raw\nb,2023-11-14T22:16:00.000Z,9,\na,2023-11-14T22:15:00.000Z,5,\n"]);
+}
+
+#[test]
+fn each_time_in_the_manual_is_read() {
+    let broker = with_lines(1, "");
+    for (number, (expression, value)) in [
+        ("TO_TIMESTAMP(value.at, 'Europe/Berlin')", r#"{"at":"2023-11-14 23:13:20"}"#),
+        ("COALESCE(value.at, value.ts)", r#"{"ts":1700000000}"#),
+        ("UNNEST(value.readings).at", r#"{"readings":[{"at":1700000000},{"at":1600000000}]}"#),
+        ("CASE WHEN CAST(value.at AS TIMESTAMP) <= timestamp + 60000 THEN value.at END", r#"{"at":1700000000}"#),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert!(include_str!("../../docs/device-time.md").contains(expression));
+        run(&broker, &format!(r#"topic create t{number} -c "tidemark.payload.time={expression}""#)).success();
+        write(&broker, &format!("t{number}"), &format!("k:{value}\n"));
+        assert_eq!(
+            run(&broker, &format!("consume t{number} --select time")).json()["time"],
+            "2023-11-14T22:13:20.000Z",
+            "{expression}"
+        );
+    }
+    write(&broker, "t3", "k:{\"at\":4000000000}\n");
+    assert_eq!(run(&broker, "consume t3 --from 1h --to 2090-01-01 --select value.at").json()["at"], 4_000_000_000_i64);
+}
+
+#[test]
 fn a_record_without_a_time_takes_its_timestamp_and_is_counted() {
     let broker = with_lines(1, "a:{\"n\":0,\"at\":\"soon\"}\nb:{\"n\":1,\"at\":1700000000}\n");
     run(&broker, &format!("topic config set t {NAMED}")).success();
