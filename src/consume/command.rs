@@ -141,10 +141,8 @@ impl Consume {
         let (is_shared, schemas) = (membership.is_some() || self.queue.is_some(), self.filter.location()?);
         self.check(&query, is_shared)?;
         let (client, topic) = (self.bootstrap.client().await?, self.topics.first().map_or("", String::as_str));
-        let (mut request, mut printer) = (
-            Request::new(topic, self.range(&query), &query),
-            Printer::new(self.output_format(), self.null.clone(), self.max),
-        );
+        let mut request = Request::new(topic, self.range(&query), &query);
+        let mut printer = Printer::new(self.output_format(), self.null.clone(), self.max);
         request.max = self.max;
         if !is_shared {
             let result = remote::read(

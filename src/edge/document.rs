@@ -224,8 +224,8 @@ fn queue(table: Node<'_>) -> Result<Values, Mistake> {
 }
 
 fn route(name: &str, table: Node<'_>, path: &Path) -> Result<Values, Mistake> {
-    let (nodes, mut values) =
-        (fields(table, &Vec::from_iter(routes::OWN_KEYS.into_iter().chain(Clauses::names())))?, Values::new());
+    let nodes = fields(table, &Vec::from_iter(routes::OWN_KEYS.into_iter().chain(Clauses::names())))?;
+    let mut values = Values::new();
     for (key, node) in &nodes {
         let value = text(node)?;
         let value = if *key == "proto" {

@@ -150,8 +150,8 @@ impl ExportCommand {
         let directory =
             path.filter(|path| store.is_some() || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/"));
         let (format, query) = (self.format(path, directory.is_some())?, self.filter.query.query(&self.summary)?);
-        let (client, mut request) =
-            (self.bootstrap.client().await?, Request::new(&self.topic, self.range(&query), &query));
+        let client = self.bootstrap.client().await?;
+        let mut request = Request::new(&self.topic, self.range(&query), &query);
         request.table = Some(TableOptions {
             format: format!("{format:?}"),
             is_latest: self.latest,

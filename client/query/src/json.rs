@@ -84,7 +84,8 @@ pub fn members(text: &str) -> Option<Vec<Member<'_>>> {
 }
 
 fn strict_members(text: &str) -> Option<Vec<Member<'_>>> {
-    let (mut members, mut reader) = (Vec::new(), serde_json::Deserializer::from_str(text));
+    let mut members = Vec::new();
+    let mut reader = serde_json::Deserializer::from_str(text);
     reader.deserialize_map(Members(&mut members)).and_then(|()| reader.end()).ok()?;
     Some(members)
 }

@@ -106,7 +106,8 @@ impl Corrected {
 
     async fn begin(&mut self) -> Result<Box<Round>, ExportError> {
         let begun = Instant::now();
-        let (cursors, all) = (self.follower.cursors(), self.follower.summarized_partitions());
+        let cursors = self.follower.cursors();
+        let all = self.follower.summarized_partitions();
         let asked: Vec<_> =
             all.iter().map(|(topic, partition, _)| (topic.as_str(), *partition, OffsetSpec::Earliest)).collect();
         let listed = self.client.admin().list_offsets_for(&asked, self.isolation).await;

@@ -74,7 +74,8 @@ impl Latest {
             return Ok(Self { pass, keys_max, choice, may_extend: range.ends_at_latest });
         }
         let pass = Pass::open(client, terms, of_latest(terms, Order::Arrival)).await?;
-        let (filter, times) = (config.filter(client), range.payload_times.clone());
+        let filter = config.filter(client);
+        let times = range.payload_times.clone();
         let by_time = ByTime { filter, times, chosen: HashMap::new(), is_choosing: true, is_repeated: false };
         // Each key takes twice the memory.
         Ok(Self {

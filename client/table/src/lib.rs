@@ -33,6 +33,7 @@ mod scan;
 mod shape;
 mod source;
 mod summaries;
+mod summary_pass;
 mod text;
 mod writer;
 

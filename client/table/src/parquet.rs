@@ -127,7 +127,8 @@ impl ParquetWriter {
     /// Ends the row group, and returns the bytes that have not been returned yet.
     pub async fn flush(&mut self) -> Result<Vec<u8>, ParquetError> {
         if self.rows > 0 {
-            let (schema, properties) = (self.schema()?, self.properties());
+            let schema = self.schema()?;
+            let properties = self.properties();
             for index in 0..self.fields.len() {
                 let buffer = std::mem::take(&mut self.fields[index].buffer);
                 let chunk = self.write_chunk((&schema, &properties, index), buffer).await?;
@@ -146,7 +147,8 @@ impl ParquetWriter {
         // Spark places a row group by its first column, so that must be one of those that it was written with.
         let oldest = self.fields.iter().position(|field| field.chunks.len() == self.groups.len()).unwrap_or(0);
         self.fields[..=oldest].rotate_right(1);
-        let (schema, properties) = (self.schema()?, self.properties());
+        let schema = self.schema()?;
+        let properties = self.properties();
         let mut groups = Vec::with_capacity(self.groups.len());
         while let Some(rows) = self.groups.pop() {
             let mut chunks = Vec::with_capacity(self.fields.len());
@@ -186,7 +188,8 @@ impl ParquetWriter {
         let written = column.close()?.metadata;
         let start = (self.returned_bytes + self.out.len()) as i64;
         self.out.extend(chunk.into_inner()?);
-        let (data, dictionary) = (written.data_page_offset(), written.dictionary_page_offset());
+        let data = written.data_page_offset();
+        let dictionary = written.dictionary_page_offset();
         written
             .into_builder()
             .set_data_page_offset(start + data)

@@ -41,9 +41,10 @@ impl Plot {
         filter.select_times(Some(buckets.times()));
         filter.stamp_times();
         let mut reader = TopicReader::open(client.clone(), topic, reading(config)).await?;
-        let (mut plot, began) =
-            (Self { buckets, series: Vec::new(), without_number: 0, in_other_series: 0 }, Instant::now());
-        let (mut object, mut missed) = (buckets.to_json(), 0);
+        let mut plot = Self { buckets, series: Vec::new(), without_number: 0, in_other_series: 0 };
+        let began = Instant::now();
+        let mut object = buckets.to_json();
+        let mut missed = 0;
         object["next_cursor"] = loop {
             match reader.next().await? {
                 None => break Value::Null,

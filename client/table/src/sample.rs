@@ -192,7 +192,8 @@ impl<'a> Sampler<'a> {
 
     /// Returns whether a decoded record has matched.
     fn add(&mut self, part: &Part, record: &Record, schema: Option<&Arc<AvroSchema>>, may_match: bool) -> bool {
-        let (query, place) = (&self.config.query, (part.topic.as_str(), part.partition));
+        let query = &self.config.query;
+        let place = (part.topic.as_str(), part.partition);
         let timestamps = self.range.timestamps.as_ref().filter(|_| !query.has_clock(place.0));
         let may_match = may_match && timestamps.is_none_or(|wanted| wanted.contains(&record.timestamp_ms));
         let mut has_matched = false;

@@ -6,27 +6,17 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemark_client::{Bound, Client, MissCause, Position, Record};
-use tidemark_query::{GroupKey, Groups, Outdated, Reading, RecordFilter, note_of_resets};
+use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, note_of_resets};
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
     earlier::Earlier,
     scan::{Found, Scan},
+    summary_pass::{Adder, Block, BlockId, Rows},
 };
 
 const BLOCK_OFFSETS_MIN: u64 = 8192;
 const BLOCKS_MAX: u64 = 32_768;
-
-/// The number of a part, and that of a block in it.
-type BlockId = (usize, i64);
-
-/// The windows of a block's records that still need a row.
-struct Block {
-    /// The earliest that the current pass has not taken.
-    waiting: Option<i64>,
-    /// The latest that it has taken.
-    taken: i64,
-}
 
 /// One step of [`Summaries`].
 #[derive(Debug)]
@@ -54,44 +44,6 @@ pub struct Summaries {
     /// The search for the readings from which the counters of this pass count, until it has ended.
     earlier: Option<Box<Earlier>>,
     offsets_read: u64,
-}
-
-/// The rows of one pass.
-struct Rows {
-    groups: Groups,
-    /// The first row of this pass, unless it is the first pass, and the first that has found no room.
-    from: Option<GroupKey>,
-    to: Option<GroupKey>,
-    bytes_max: usize,
-    /// The rows that are wanted, unless all are, and whether their counters need the other rows of their groups.
-    only: Option<(Arc<Outdated>, bool)>,
-    has_readings: bool,
-}
-
-impl Rows {
-    #[inline]
-    fn add(&mut self, reading: Reading<'_, '_>, block: &mut Block) {
-        let (key, start) = (&reading.key, reading.key.start_ms);
-        self.has_readings = true;
-        if self
-            .only
-            .as_ref()
-            .is_some_and(|(only, needs_all)| !only.contains(key) && !(*needs_all && only.has_group(key)))
-        {
-            return;
-        }
-        if self.to.as_ref().is_some_and(|to| key >= to) {
-            block.waiting = Some(block.waiting.map_or(start, |known| known.min(start)));
-        } else if self.from.as_ref().is_none_or(|from| key >= from) {
-            block.taken = block.taken.max(start);
-            self.groups.add(reading);
-            while self.groups.bytes() > self.bytes_max
-                && let Some(last) = self.groups.discard_last()
-            {
-                self.to = Some(last);
-            }
-        }
-    }
 }
 
 impl Summaries {
@@ -243,44 +195,5 @@ impl Summaries {
             }
         }
         Ok(())
-    }
-}
-
-/// Adds the records of one step, most of which share their block.
-struct Adder<'a> {
-    rows: &'a mut Rows,
-    blocks: &'a mut BTreeMap<BlockId, Block>,
-    block_offsets: i64,
-    part: (usize, &'a Part),
-    /// The first offset of the last record's block, and that block, which is not in the map meanwhile.
-    block: Option<(i64, Block)>,
-    older: Option<&'a mut OlderRecords>,
-}
-
-impl Adder<'_> {
-    /// Returns what takes the readings of a record.
-    #[inline]
-    fn of(&mut self, record: &Record) -> impl FnMut(Reading<'_, '_>) {
-        let (offset, timestamp_ms) = (record.offset, record.timestamp_ms);
-        if self.block.as_ref().is_none_or(|(start, _)| !(*start..start + self.block_offsets).contains(&offset)) {
-            self.file_block();
-            let number = offset / self.block_offsets;
-            let known = self.blocks.remove(&(self.part.0, number));
-            self.block = Some((number * self.block_offsets, known.unwrap_or(Block { waiting: None, taken: i64::MIN })));
-        }
-        let mut older = self.older.as_deref_mut();
-        let (part, rows, block) = (self.part.1, &mut *self.rows, &mut self.block);
-        move |reading| {
-            if let Some(older) = older.take() {
-                older.check((&part.topic, part.partition, offset), timestamp_ms);
-            }
-            if let Some((_, block)) = block {
-                rows.add(reading, block);
-            }
-        }
-    }
-
-    fn file_block(&mut self) {
-        self.blocks.extend(self.block.take().map(|(start, block)| ((self.part.0, start / self.block_offsets), block)));
     }
 }

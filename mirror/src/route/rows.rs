@@ -72,7 +72,8 @@ pub(super) fn batches(
     records: Vec<Record>,
     (codec, bytes_max): (Compression, usize),
 ) -> Result<PartitionBatches, FlowError> {
-    let (mut full, mut builder) = (Vec::new(), BatchBuilder::new());
+    let mut full = Vec::new();
+    let mut builder = BatchBuilder::new();
     for record in records {
         if builder.records_count() > 0 && builder.size_in_bytes() + bytes_of(&record) > rebuilt_bytes_max(bytes_max) {
             full.push(std::mem::take(&mut builder));

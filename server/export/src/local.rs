@@ -64,7 +64,8 @@ impl Files for LocalFiles {
     }
 
     async fn add(&self, name: &str, content: Vec<u8>) -> Result<(), Failure> {
-        let (mut draft, path) = (self.draft()?, self.path(name));
+        let mut draft = self.draft()?;
+        let path = self.path(name);
         draft.write_all(&content).and_then(|()| draft.publish(&path)).map(drop).map_err(failed(&path))
     }
 

@@ -59,12 +59,14 @@ impl From<ExportError> for Stop {
 impl<F: Files> Directory<F> {
     /// `start` is that in the name of the next file.
     pub(crate) async fn export_part(&mut self, round: &mut Round, mut part: Part, mut start: i64) -> Result<(), Stop> {
-        let (folder, first_offset) = (folder_of(&part)?, part.start.offset);
+        let folder = folder_of(&part)?;
+        let first_offset = part.start.offset;
         let directory = self.files.path(&folder);
         // A start beyond the end is read too: another export may be ahead, or the log has lost records.
         while part.start.offset != part.end {
             let place = Place { folder: &folder, partition: part.partition, start };
-            let (path, mut draft) = (self.files.path(&place.name()), self.files.draft()?);
+            let path = self.files.path(&place.name());
+            let mut draft = self.files.draft()?;
             let range = round.range.with_parts(vec![part.clone()]);
             let mut export =
                 Export::sampling(self.client.clone(), round.config.clone(), range, round.settings.columns.clone())?;
@@ -76,7 +78,9 @@ impl<F: Files> Directory<F> {
                 copy(&mut export, &mut draft, |offsets| round.meter.exported(before + offsets), failed(&path)).await;
             let is_rewritten = |missed: &&Missed| !matches!(missed.cause, MissCause::Deleted | MissCause::Gap);
             if let Some(missed) = export.report.missed.iter().find(is_rewritten) {
-                let (directory, partition, offset) = (directory.display(), part.partition, missed.offsets.start);
+                let directory = directory.display();
+                let partition = part.partition;
+                let offset = missed.offsets.start;
                 return Err(Stop::Topic(Failure::new(missed).next(match missed.cause {
                     MissCause::Truncated => format!(
                         "move the files of partition {partition} that have offsets from {offset} on out of {directory}, and export \
@@ -94,8 +98,8 @@ impl<F: Files> Directory<F> {
             }
             let meter = &*round.meter;
             let since = self.passed.remove(&place.name()).map_or_else(Instant::now, |(_, since)| since);
-            let (mut notes, is_plain) =
-                (export.report.notes(&round.config.query), export.report.counts().iter().all(|(_, count)| *count == 0));
+            let mut notes = export.report.notes(&round.config.query);
+            let is_plain = export.report.counts().iter().all(|(_, count)| *count == 0);
             if is_plain && !round.is_first && since.elapsed() < EMPTY_FILE_INTERVAL {
                 self.passed.insert(place.name(), (next, since));
                 break;

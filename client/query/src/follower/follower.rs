@@ -19,10 +19,6 @@ use crate::{
 pub const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// How often open windows are looked at.
 const TICK: Duration = Duration::from_millis(500);
-/// The names of the parts of the state. A follower of many topics has the births of all in one part.
-const WINDOWS: &str = "windows";
-const BIRTHS: &str = "births";
-const BIRTHS_BY_TOPIC: &str = "births-by-topic";
 
 /// Why a follower cannot go on. Its cursor and its state are still valid.
 #[derive(Debug, thiserror::Error)]
@@ -43,9 +39,9 @@ pub enum FollowError {
 #[derive(Debug)]
 pub struct Follower {
     client: Client,
-    source: Source,
-    filter: RecordFilter,
-    windows: Option<Windows>,
+    pub(super) source: Source,
+    pub(super) filter: RecordFilter,
+    pub(super) windows: Option<Windows>,
     /// A record that the source has returned, and that is not evaluated yet.
     pending: Option<(Arc<str>, i32, Record)>,
     /// Whether the source has caught up since the last tick.
@@ -174,53 +170,6 @@ impl Follower {
         if let Source::Many(topics) = &self.source { topics.problem() } else { None }
     }
 
-    /// Returns the named parts of the state that belongs to [`Self::cursor`]. It may leave out a part that it has
-    /// returned before and that has not changed.
-    pub fn save(&mut self) -> Vec<(&'static str, Vec<u8>)> {
-        let births = self.filter.births().and_then(|births| births.take_changed().then_some(births));
-        let births = births.map(|births| match &self.source {
-            Source::One(topic) => (BIRTHS, births.encode(&topic.name, true)),
-            Source::Many(topics) => {
-                let of_topic = |topic| (topic, ciborium::Value::Bytes(births.encode(topic, false)));
-                (
-                    BIRTHS_BY_TOPIC,
-                    encoded(&BTreeMap::from_iter(births.topics().filter(|topic| topics.has(topic)).map(of_topic))),
-                )
-            }
-        });
-        self.windows.iter().map(|windows| (WINDOWS, encoded(&windows.stored))).chain(births).collect()
-    }
-
-    /// Continues from a part that [`Self::save`] has returned for the same query. Call it before the first step.
-    ///
-    /// # Errors
-    /// The part is unknown or invalid.
-    pub fn restore(&mut self, name: &str, bytes: &[u8]) -> Result<(), FollowError> {
-        let invalid = |cause: &dyn std::fmt::Display| FollowError::State(format!("{name}: {cause}"));
-        match (name, self.filter.births(), &self.source) {
-            (WINDOWS, ..) => {
-                let stored = ciborium::from_reader(bytes).map_err(|cause| invalid(&cause))?;
-                self.windows = Windows::new(self.filter.query.clone(), stored, WINDOW_BYTES_MAX);
-                let topics = self.cursors();
-                self.windows.iter_mut().for_each(|windows| windows.forget_topics(|topic| !topics.contains_key(topic)));
-            }
-            (BIRTHS, Some(births), Source::One(topic)) => {
-                births.restore(&topic.name, bytes).map_err(|cause| invalid(&cause))?
-            }
-            (BIRTHS_BY_TOPIC, Some(births), _) => {
-                let all: BTreeMap<String, ciborium::Value> =
-                    ciborium::from_reader(bytes).map_err(|cause| invalid(&cause))?;
-                for (topic, own) in all {
-                    births.restore(&topic, &own.into_bytes().unwrap_or_default()).map_err(|cause| invalid(&cause))?;
-                }
-            }
-            // The topic's settings no longer name Sparkplug.
-            (BIRTHS | BIRTHS_BY_TOPIC, ..) => {}
-            _ => return Err(FollowError::State(format!("this release does not know its part {name:.60}"))),
-        }
-        Ok(())
-    }
-
     /// Returns the numbers of records that are in no row because they were late, and because the memory was full.
     pub fn left_out(&self) -> [u64; 2] {
         self.windows
@@ -318,11 +267,4 @@ impl Follower {
         let now = self.now();
         self.windows.iter_mut().for_each(|windows| windows.finish_corrections(end_ms, now));
     }
-}
-
-fn encoded(part: &impl serde::Serialize) -> Vec<u8> {
-    let mut out = Vec::new();
-    // Writing to a `Vec` cannot fail.
-    let _ = ciborium::into_writer(part, &mut out);
-    out
 }

@@ -116,7 +116,8 @@ impl ManyTopics {
 
     fn decode(&mut self) -> Read {
         let Some((topic, partition, records)) = &mut self.current else { return Read::Nothing };
-        let (topic, partition) = (topic.clone(), *partition);
+        let topic = topic.clone();
+        let partition = *partition;
         match records.next() {
             Some(Ok(record)) => {
                 let after = |old: Position| Position { topic_id: old.topic_id, ..Position::at(record.offset + 1) };

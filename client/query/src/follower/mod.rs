@@ -7,5 +7,6 @@ mod follower;
 mod many;
 mod one;
 mod source;
+mod state;
 
 pub use follower::{FollowError, Follower, WINDOW_BYTES_MAX};

@@ -174,8 +174,8 @@ impl Windows {
 
     /// A copy is also silent while its link is down, so its windows stay open until a later record has arrived.
     pub fn await_mirror(&mut self, now: Clocks) {
-        let (first, last) =
-            (self.calendar.start_of(self.stored.source_ms.max(now.wall_ms - OUTAGE_MS_MAX)), self.last_ended(now));
+        let first = self.calendar.start_of(self.stored.source_ms.max(now.wall_ms - OUTAGE_MS_MAX));
+        let last = self.last_ended(now);
         self.awaits_mirror = false;
         for (_, open) in self.stored.open.range_mut(first..).take_while(|(start, _)| **start <= last) {
             (open.opened, open.touched, open.is_backlog, self.awaits_mirror) = (now.instant, now.instant, true, true);

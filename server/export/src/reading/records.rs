@@ -14,8 +14,10 @@ use crate::failure::Failure;
 
 impl Read {
     pub(super) async fn records(&self, sink: &mut dyn Sink) -> Result<(), Failure> {
-        let (client, topic) = (&self.client, &self.request.topic);
-        let (partitions, mut config) = (self.partitions().await?, self.bounds(sink).await?);
+        let client = &self.client;
+        let topic = &self.request.topic;
+        let partitions = self.partitions().await?;
+        let mut config = self.bounds(sink).await?;
         let mut filter = self.filter(config.follows);
         if let Some(filter) = &mut filter {
             config = filter.narrow(config);

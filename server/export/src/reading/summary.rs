@@ -38,7 +38,8 @@ impl Read {
 
     pub(super) async fn windows(&self, sink: &mut dyn Sink) -> Result<(), Failure> {
         let Some(mut filter) = self.filter(true) else { return Ok(()) };
-        let (client, topic) = (&self.client, &self.request.topic);
+        let client = &self.client;
+        let topic = &self.request.topic;
         let config = filter.narrow(self.bounds(sink).await?);
         let compacted = if self.query.corrects() { compacted_among(client, topic).await } else { BTreeSet::new() };
         let follower = Follower::open(client.clone(), topic, config.clone(), filter).await?;

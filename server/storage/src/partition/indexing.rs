@@ -77,7 +77,8 @@ impl Partition {
         search: impl Fn(&IndexFile, Span) -> io::Result<T> + Clone + Send + 'static,
     ) -> Result<Lookup<T>, FetchError> {
         loop {
-            let (own, search) = (index.clone(), search.clone());
+            let own = index.clone();
+            let search = search.clone();
             match JOBS.run(move || own.files.look_up(own.kind, from, search)).await {
                 Lookup::Found(span, _) if !self.check_span(index, span).await? => {}
                 lookup => return Ok(lookup),
@@ -105,7 +106,9 @@ impl Partition {
         if index.kind == Kind::Latest && batches().any(|header| header.attributes.is_transactional()) {
             aborted = when_cached(|| self.aborted_between(offsets.clone())).await?;
         }
-        let (own, range, needs_gaps) = (index.clone(), offsets.clone(), self.needs_gaps());
+        let own = index.clone();
+        let range = offsets.clone();
+        let needs_gaps = self.needs_gaps();
         let entries = move || match (own.kind, own.clock.0.as_deref()) {
             (Kind::Keys, _) => keys::entries(range.start, whole_batches(&bytes, range.start, end)),
             (Kind::Times, clock) => times::entries(&bytes, range, clock),

@@ -119,7 +119,8 @@ impl Source {
 
     /// Without a file, it returns the offset at which the next one begins.
     async fn ask_file(&self, partition: &Partition, from: i64) -> Result<Result<Candidates, i64>, FetchError> {
-        let (index, needs_gaps) = (&self.index, partition.needs_gaps());
+        let index = &self.index;
+        let needs_gaps = partition.needs_gaps();
         let lookup = match &self.question {
             Question::Keys(hashes) => {
                 let hashes = hashes.clone();

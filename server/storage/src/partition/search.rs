@@ -88,7 +88,8 @@ impl<'a> Search<'a> {
     }
 
     async fn fill(&mut self, reading: &mut Reading<'_>) -> Result<(), FetchError> {
-        let (partition, start) = (reading.partition, reading.out.position);
+        let partition = reading.partition;
+        let start = reading.out.position;
         let damage = partition.replica.with_log(|log| log.quarantined().iter().find(|(_, to)| *to > start).copied())?;
         reading.end = damage.map_or(reading.end, |(from, _)| reading.end.min(from));
         let mut indexed_from = None;
@@ -139,21 +140,24 @@ impl<'a> Search<'a> {
     /// Skips to a read from the start of a run, and adds its batches. Returns whether the search can go on.
     async fn add(&mut self, reading: &mut Reading<'_>, bytes: &[u8], run: Range<i64>) -> Result<bool, FetchError> {
         let Reading { partition, plan, out, end, .. } = reading;
-        let (keys, latest) = (self.wanted.keys, plan.latest());
+        let keys = self.wanted.keys;
+        let latest = plan.latest();
         let thins = keys.is_some() || latest.is_some();
         let mut batches: Vec<_> = whole_batches(bytes, run.start, *end).collect();
         if bytes.len() > WINDOW_BYTES {
             batches.truncate(batches.partition_point(|(header, _)| header.base_offset < run.end).max(1));
         }
         let Some(((first, _), (last, _))) = batches.first().zip(batches.last()) else { return Ok(false) };
-        let (start, mut aborted) = (run.start.min(first.base_offset), Vec::new());
+        let start = run.start.min(first.base_offset);
+        let mut aborted = Vec::new();
         out.skip_to(start, partition.epoch_before(start)?);
         if self.wanted.read_committed && batches.iter().any(|(header, _)| header.attributes.is_transactional()) {
             aborted = when_cached(|| partition.aborted_between(run.start..last.next_offset())).await?;
         }
         self.read_bytes += bytes.len().max(WINDOW_BYTES);
         // A reader shows its progress and checks its limits between records, so a long search gives it one now and then.
-        let (mut yielded_at, mut owes_record) = (Instant::now(), self.is_spent());
+        let mut yielded_at = Instant::now();
+        let mut owes_record = self.is_spent();
         for (header, batch) in &batches {
             let is_wanted = |record: &Record<'_>| {
                 let offset = header.base_offset + i64::from(record.offset_delta);

@@ -190,7 +190,8 @@ impl SliceCache {
         usage: Usage,
     ) -> Result<Arc<Bytes>, Unavailable> {
         let key = (of.name.clone(), 0);
-        let (start, crc) = (u64::from(of.slice.bytes), index.keys_crc);
+        let start = u64::from(of.slice.bytes);
+        let crc = index.keys_crc;
         let piece = Piece { is_optional: true, ..Piece::new(of, start..start + u64::from(index.keys_bytes)) };
         let check = move |_: &Self, bytes: Bytes| (crc32c(&bytes) == crc).then_some(bytes);
         let keys = self.ask((&self.keys, KEYS), (&key, usage), piece, check)?;
@@ -241,7 +242,9 @@ impl SliceCache {
         check: impl Fn(&Self, Bytes) -> Option<T> + Copy + Send + 'static,
     ) -> Result<Arc<T>, Unavailable> {
         part.entries.lock().ask(key, usage, |guard| {
-            let (cache, part, key) = (self.clone(), part.clone(), key.clone());
+            let cache = self.clone();
+            let part = part.clone();
+            let key = key.clone();
             tasks::spawn(TaskKind::Download, async move {
                 let first = usual.unwrap_or(range.clone());
                 if cache.reserve(&part, &key, first.end - first.start, budget).await {

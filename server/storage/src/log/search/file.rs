@@ -143,7 +143,9 @@ impl IndexFile {
     /// Returns the first `count_max` entries in a range, if they are sorted.
     pub fn find(&self, wanted: &RangeInclusive<u64>, count_max: usize) -> io::Result<Vec<u64>> {
         let last = self.bytes / PAGE_BYTES;
-        let (mut first, mut limit, mut found) = (0, if *wanted.start() == 0 { 0 } else { last }, Vec::new());
+        let mut first = 0;
+        let mut limit = if *wanted.start() == 0 { 0 } else { last };
+        let mut found = Vec::new();
         while first < limit {
             let middle = first.midpoint(limit);
             if self.page(middle)?.last() < Some(wanted.start()) { first = middle + 1 } else { limit = middle }

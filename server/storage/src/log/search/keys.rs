@@ -71,7 +71,8 @@ pub(crate) fn entries<'a>(start: i64, batches: impl Iterator<Item = (BatchHeader
 
 /// Returns the batches from an offset on that may have the hashes.
 pub(crate) fn search(file: &IndexFile, span: Span, from: i64, hashes: &[u32]) -> io::Result<Candidates> {
-    let (delta, offset_of) = ((from - span.start) as u32, |entry: &u64| span.start + i64::from(*entry as u32));
+    let delta = (from - span.start) as u32;
+    let offset_of = |entry: &u64| span.start + i64::from(*entry as u32);
     let mut offsets = Vec::new();
     let mut end = span.end;
     for &hash in hashes {

@@ -104,7 +104,8 @@ fn thin(header: &BatchHeader, bytes: &[u8], mut is_wanted: impl FnMut(&Record<'_
         return (!is_abort(header, bytes)).then(Bytes::new);
     }
 
-    let (mut kept, mut payload) = (BatchHeader { records_count: 0, ..*header }, Vec::new());
+    let mut kept = BatchHeader { records_count: 0, ..*header };
+    let mut payload = Vec::new();
     for record in Records::new(&builder::inflated(header, bytes, INFLATED_BYTES_MAX).ok()?, header.records_count) {
         let record = record.ok()?;
         if is_wanted(&record) {

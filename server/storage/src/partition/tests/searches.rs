@@ -230,7 +230,8 @@ async fn new_records_are_indexed_only_after_a_reader_has_asked_and_retention_rem
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // One request could not read all of the log, so only the index lets it reach the end.
-    let (absent, end) = (WantedKeys::new(["absent"]).unwrap(), partition.high_watermark());
+    let absent = WantedKeys::new(["absent"]).unwrap();
+    let end = partition.high_watermark();
     for (may_index, reaches_end) in [(false, false), (true, true)] {
         let thinned = Search::new(Wanted { keys: Some(&absent), may_index_keys: may_index, ..Wanted::default() })
             .without_deadline()
