@@ -1,7 +1,10 @@
 //! A key or a value as JSON, and the way to its fields.
 
+use std::{cell::Cell, ops::Range};
+
 use crate::{
     json::{self, Member},
+    json_members,
     language::Step,
 };
 
@@ -49,30 +52,42 @@ pub(crate) fn descend<'a>(text: &'a str, steps: &[Step]) -> Option<&'a str> {
     })
 }
 
-/// The members of a value that a query names, in its order. Finding them allocates nothing.
-#[derive(Debug)]
-pub(crate) struct Named<'a>([Option<&'a str>; NAMED_MAX]);
+/// The places of the members of a value that a query names, in its order. Finding them allocates nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Named {
+    /// Whether the value is a plain JSON object, once that is known. A [`Document`] handles all others.
+    is_object: Cell<Option<bool>>,
+    places: [Cell<(u32, u32)>; NAMED_MAX],
+}
 
-impl<'a> Named<'a> {
-    /// Returns `None` unless the value is a plain JSON object. A [`Document`] handles all others.
+impl Named {
+    /// Returns the JSON of a member, which is empty if the object lacks it. Each call must have the same value and names.
     #[inline]
-    pub fn new(bytes: &'a [u8], names: &[String]) -> Option<Self> {
-        let text = json::trimmed(str::from_utf8(bytes).ok().filter(|_| names.len() <= NAMED_MAX)?);
-        let mut found = [None; NAMED_MAX];
-        json::scan(text, |name| place_of(name, names), |place, value| found[place] = Some(value))?;
-        Some(Self(found))
+    pub fn get<'a>(&self, value: &'a [u8], names: &[String], name: &str) -> Option<&'a [u8]> {
+        if !self.is_object.get().unwrap_or_else(|| self.find(value, names)) {
+            return None;
+        }
+        let (start, end) = self.places.get(place_of(name.as_bytes(), names)?)?.get();
+        value.get(start as usize..end as usize)
     }
 
-    #[inline]
-    pub fn get(&self, place: usize) -> Option<&'a str> {
-        self.0[place]
+    #[inline(never)]
+    fn find(&self, value: &[u8], names: &[String]) -> bool {
+        let scanned = json_members::scan(value, |name, Range { start, end }| {
+            if let Some(place) = place_of(name, names).and_then(|number| self.places.get(number)) {
+                place.set((start as u32, end as u32));
+            }
+        });
+        let is_object = scanned.is_some() && (value.is_ascii() || str::from_utf8(value).is_ok());
+        self.is_object.set(Some(is_object));
+        is_object
     }
 }
 
 /// Names are short, so a loop is faster than a call of `memcmp`.
 #[inline]
-pub(crate) fn place_of(name: &str, names: &[String]) -> Option<usize> {
-    names.iter().position(|own| own.len() == name.len() && own.bytes().zip(name.bytes()).all(|(one, two)| one == two))
+fn place_of(name: &[u8], names: &[String]) -> Option<usize> {
+    names.iter().position(|own| own.len() == name.len() && own.bytes().zip(name).all(|(one, two)| one == *two))
 }
 
 /// Returns the JSON of the value with a name in a Sparkplug message or a SenML pack. Of several, the last counts.

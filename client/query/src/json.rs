@@ -1,18 +1,17 @@
 //! Reads JSON one level at a time without copying it, so that numbers keep the digits with which they were sent.
 //!
-//! jiter is the faster parser. serde_json decides about what jiter refuses, such as deep nesting or half a surrogate pair.
+//! [`scan`] is the faster parser. serde_json decides about what that refuses, such as deep nesting or half a surrogate pair.
 
 use std::{borrow::Cow, fmt};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use jiter::Jiter;
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, SeqAccess, Visitor},
 };
 use serde_json::value::RawValue;
 
-use crate::bare_words;
+use crate::{bare_words, json_members::scan};
 
 /// The name of a member, and the JSON of its value.
 pub type Member<'a> = (Cow<'a, str>, &'a str);
@@ -40,27 +39,6 @@ impl<'a> Visitor<'a> for Members<'a, '_> {
     }
 }
 
-/// Passes the members of an object for which `choose` returns something to `visit`, and only checks the others.
-#[inline]
-pub(crate) fn scan<'a, T>(
-    text: &'a str,
-    mut choose: impl FnMut(&str) -> Option<T>,
-    mut visit: impl FnMut(T, &'a str),
-) -> Option<()> {
-    let mut parser = Jiter::new(text.as_bytes());
-    let mut next = parser.next_object().ok()?.map(&mut choose);
-    while let Some(chosen) = next {
-        let kind = parser.peek().ok()?;
-        let start = parser.current_index();
-        parser.known_skip(kind).ok()?;
-        if let Some(chosen) = chosen {
-            visit(chosen, text.get(start..parser.current_index())?);
-        }
-        next = parser.next_key().ok()?.map(&mut choose);
-    }
-    parser.finish().ok()
-}
-
 /// Returns the part of `text` at the place that `part` has in `copy`.
 fn at_same_place<'a>(text: &'a str, copy: &str, part: &str) -> Option<&'a str> {
     text.get(copy.substr_range(part)?)
@@ -72,8 +50,8 @@ pub fn members(text: &str) -> Option<Vec<Member<'_>>> {
         return None;
     }
     let mut members = Vec::with_capacity(8);
-    let kept = |name: &str| Some(at_same_place(text, text, name).map_or_else(|| name.to_owned().into(), Cow::Borrowed));
-    if scan(text, kept, |name, value| members.push((name, value))).is_some() {
+    let name_of = |name| text.as_bytes().subslice_range(name).and_then(|place| text.get(place)).unwrap_or_default();
+    if scan(text.as_bytes(), |name, value| members.push((name_of(name).into(), &text[value]))).is_some() {
         return Some(members);
     }
     strict_members(text).or_else(|| {
@@ -93,7 +71,12 @@ fn strict_members(text: &str) -> Option<Vec<Member<'_>>> {
 /// Returns the last member of an object with this name.
 pub(crate) fn member<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let mut found = None;
-    match scan(text, |own| (own == name).then_some(()), |(), value| found = Some(value)) {
+    let scanned = scan(text.as_bytes(), |own, value| {
+        if own == name.as_bytes() {
+            found = Some(&text[value]);
+        }
+    });
+    match scanned {
         Some(()) => found,
         None => Some(members(text)?.into_iter().rfind(|(own, _)| own == name)?.1),
     }
@@ -218,15 +201,28 @@ mod tests {
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(2000))]
+        #![proptest_config(ProptestConfig::with_cases(5000))]
         #[test]
         fn both_parsers_find_the_same_members(
-            pieces in prop::collection::vec((r#"[ab]|\\u0061|\\ud800|ü|"#, r#"[-+.eE019]{1,5}|"(a|\\.|\\ud800|\t)*"|\[1?,?\]|\{"a":null,?\}|true|nul"#), 0..4),
+            pieces in prop::collection::vec((r#"[ab]{0,10}|\\u0061|\\ud800|ü|\t"#, r#"[-+.eE019]{1,5}|-?[0-9/:]{1,18}(\.[0-9]{0,9})?|"(a|ü|#|\\.|\\ud800|\t){0,12}"|\[1?,?\]|\{"a":null,?\}|true|nul"#), 0..4),
+            space in r"[ \n]{0,2}",
             end in r"\}| \} |,\}|\}\}|",
         ) {
-            let pieces = Vec::from_iter(pieces.iter().map(|(name, value)| format!("\"{name}\": {value}")));
+            let pieces = Vec::from_iter(pieces.iter().map(|(name, value)| format!("{space}\"{name}\"{space}:{space}{value}{space}")));
             let text = format!("{{{}{end}", pieces.join(","));
             prop_assert_eq!(members(&text), strict_members(&text));
+        }
+
+        #[test]
+        fn an_object_with_plain_names_needs_no_second_parser(
+            values in prop::collection::vec(r#"-?[1-9][0-9]{0,20}(\.[0-9]{1,9})?(e-7)?|0|"(ü|[ !#-/]|\\n){0,20}"|\[\{\}\]|null"#, 1..5),
+            space in r"[ \n]{0,2}",
+        ) {
+            let pieces = Vec::from_iter(values.iter().map(|value| format!("{space}\"größe\"{space}:{space}{value}{space}")));
+            let text = format!("{{{}}}{space}", pieces.join(","));
+            let mut found = Vec::new();
+            prop_assert!(scan(text.as_bytes(), |_, place| found.push(&text[place])).is_some());
+            prop_assert_eq!(found, values);
         }
     }
 }

@@ -61,6 +61,7 @@ impl Selected {
     }
 
     /// Computes the column.
+    #[inline]
     pub fn evaluate<'a>(&'a self, row: &Row<'a>) -> Value<'a> {
         self.expression.as_ref().map_or_else(|| row.value(), |expression| expression.evaluate(row))
     }

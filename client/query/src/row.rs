@@ -14,6 +14,7 @@ use crate::{
     json::{self, Member},
     language::{Field, Step},
     payload::mqtt_topic,
+    short_number::ShortNumber,
 };
 
 /// A record with its place.
@@ -32,7 +33,7 @@ pub struct Row<'a> {
     /// Whether the value counts as unknown instead of missing.
     pub(crate) has_unknown_value: bool,
     value: OnceCell<Document<'a>>,
-    named: OnceCell<Option<Named<'a>>>,
+    named: Named,
     /// The time of the whole record.
     pub(crate) time_ms: OnceCell<Option<i64>>,
     pub(crate) is_unreadable: Cell<bool>,
@@ -74,7 +75,7 @@ impl<'a> Row<'a> {
             times: None,
             has_unknown_value: false,
             value: OnceCell::new(),
-            named: OnceCell::new(),
+            named: Named::default(),
             time_ms: OnceCell::new(),
             is_unreadable: Cell::default(),
             remarks: Cell::default(),
@@ -172,6 +173,13 @@ impl<'a> Row<'a> {
         self.remembered.get_or_init(|| vec![None; count].into());
     }
 
+    #[inline]
+    pub(crate) fn key(&self) -> Value<'a> {
+        let key = self.record.key.as_deref();
+        self.add_work(key.map_or(0, <[u8]>::len));
+        Value::from_bytes(key)
+    }
+
     pub(crate) fn field(&self, field: Field) -> Value<'a> {
         self.charged(match field {
             Field::Topic => Value::Text(self.topic.into()),
@@ -179,7 +187,7 @@ impl<'a> Row<'a> {
             Field::Offset => Value::Integer(self.record.offset),
             Field::Timestamp => self.timestamp(),
             Field::Time => self.time(),
-            Field::Key => Value::from_bytes(self.record.key.as_deref()),
+            Field::Key => return self.key(),
             Field::Value => self.value(),
             Field::Headers => Value::Json(self.all_headers().into()),
         })
@@ -222,16 +230,27 @@ impl<'a> Row<'a> {
         })
     }
 
+    /// Returns the JSON of a member of the value, which is empty if it is missing. `None` calls for the whole document.
+    #[inline]
+    fn named(&self, name: &str) -> Option<&'a [u8]> {
+        self.named.get(self.record.value.as_ref()?, &self.query?.names.members, name)
+    }
+
+    /// Returns what [`Self::path`] would, in the usual case that it is a short number in a member of the value.
+    #[inline]
+    pub(crate) fn short_number(&self, field: Field, steps: &[Step], number: usize) -> Option<ShortNumber> {
+        let (Field::Value, [Step::Member(name)], None) = (field, steps, self.remembered.get()) else { return None };
+        ShortNumber::parse(self.named(name)?).inspect(|_| self.note(number, true))
+    }
+
     #[inline]
     fn search(&self, field: Field, steps: &[Step], number: usize) -> Value<'a> {
-        if let (Field::Value, [Step::Member(name), rest @ ..], Some(query)) = (field, steps, self.query)
-            && self.value.get().is_none()
-            && let Some(named) =
-                self.named.get_or_init(|| Named::new(self.record.value.as_ref()?, &query.names.members))
-            && let Some(place) = document::place_of(name, &query.names.members)
+        if let (Field::Value, [Step::Member(name), rest @ ..], None) = (field, steps, self.value.get())
+            && let Some(Ok(text)) = self.named(name).map(str::from_utf8)
         {
-            return self
-                .noted(number, named.get(place).and_then(|text| document::descend(text, rest)).map(Value::from_json));
+            let found = Some(text).filter(|text| !text.is_empty()).and_then(|text| document::descend(text, rest));
+            self.note(number, found.is_some());
+            return found.map_or(Value::Null, Value::from_json);
         }
         self.search_document(field, steps, number)
     }
@@ -256,9 +275,14 @@ impl<'a> Row<'a> {
 
     #[inline]
     fn noted(&self, number: usize, found: Option<Value<'a>>) -> Value<'a> {
-        let (bit, (asked, present)) = (1_u64.unbounded_shl(number as u32), self.paths.get());
-        self.paths.set((asked | bit, if found.is_some() { present | bit } else { present }));
+        self.note(number, found.is_some());
         found.unwrap_or(Value::Null)
+    }
+
+    #[inline]
+    fn note(&self, number: usize, is_found: bool) {
+        let bit = 1_u64.unbounded_shl(number as u32);
+        self.paths.update(|(asked, found)| (asked | bit, if is_found { found | bit } else { found }));
     }
 
     /// Returns the key, the headers and the value as a JSON object.

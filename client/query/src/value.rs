@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use crate::{
     Type, bare_words, json,
     language::Arithmetic,
+    short_number::ShortNumber,
     time::{self, Unit, Written},
 };
 
@@ -52,6 +53,7 @@ impl<'a> Value<'a> {
     }
 
     /// Takes a key or a header.
+    #[inline]
     pub fn from_bytes(bytes: Option<&'a [u8]>) -> Self {
         bytes.map_or(Self::Null, |bytes| {
             str::from_utf8(bytes).map_or(Self::Bytes(bytes), |text| Self::Text(text.into()))
@@ -166,10 +168,7 @@ impl<'a> Value<'a> {
     #[inline]
     pub(crate) fn time_ms(&self) -> Option<i64> {
         let usual = match self {
-            Self::Digits(digits) if digits.len() == 13 => digits.parse().ok().filter(|ms| *ms >= 1_000_000_000_000),
-            Self::Digits(digits) if digits.len() == 10 => {
-                digits.parse::<i64>().ok().filter(|seconds| *seconds >= 1_000_000_000).map(|seconds| seconds * 1000)
-            }
+            Self::Digits(digits) => ShortNumber::parse(digits.as_bytes()).and_then(ShortNumber::recent_time_ms),
             Self::Text(text) if is_date(text.as_bytes()) => {
                 Written::parse(text).filter(|time| (1..9999).contains(&time.local.year())).map(Written::milliseconds)
             }
@@ -361,31 +360,10 @@ pub(crate) fn fraction_digits(nanoseconds: i128) -> u8 {
 #[inline]
 pub(crate) fn parse_number(digits: &str) -> Option<Value<'static>> {
     let double = || digits.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Double);
-    parse_short(digits).or_else(|| digits.parse().ok().map(Value::Integer)).or_else(double)
-}
-
-/// Parses up to 15 digits with an optional point. A double holds them and the power of ten, so one division rounds correctly.
-#[inline]
-fn parse_short(digits: &str) -> Option<Value<'static>> {
-    const POWERS: [f64; 15] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
-    let unsigned = digits.strip_prefix('-').unwrap_or(digits).as_bytes();
-    if unsigned.len() > POWERS.len() || !unsigned.first()?.is_ascii_digit() {
-        return None;
-    }
-    let mut whole = 0_i64;
-    let mut decimals = None;
-    for (place, byte) in unsigned.iter().enumerate() {
-        match byte {
-            b'0'..=b'9' => whole = whole * 10 + i64::from(byte - b'0'),
-            b'.' if decimals.is_none() => decimals = Some(unsigned.len() - 1 - place),
-            _ => return None,
-        }
-    }
-    let sign = if unsigned.len() < digits.len() { -1 } else { 1 };
-    Some(
-        decimals
-            .map_or(Value::Integer(sign * whole), |count| Value::Double(sign as f64 * (whole as f64 / POWERS[count]))),
-    )
+    ShortNumber::parse(digits.as_bytes())
+        .map(ShortNumber::value)
+        .or_else(|| digits.parse().ok().map(Value::Integer))
+        .or_else(double)
 }
 
 /// Reads text that spells a number or a truth value.
@@ -399,6 +377,11 @@ fn keeps_digits(digits: &str, number: f64) -> bool {
     /// A double keeps every decimal number with this many digits.
     const SAFE_DIGITS: usize = 15;
     if digits.len() <= SAFE_DIGITS && number.is_normal() {
+        return true;
+    }
+    let mut shortest = Vec::with_capacity(24);
+    json::write_number(&mut shortest, number);
+    if shortest == digits.as_bytes() && digits.contains('.') {
         return true;
     }
     let significant = |text: &str| {

@@ -64,7 +64,7 @@ impl<'a> Record<'a> {
         self.headers_count as usize
     }
 
-    #[inline]
+    #[inline(always)]
     fn read(body: &'a [u8]) -> Option<Self> {
         let (_attributes, mut rest) = body.split_first()?;
         let timestamp_delta = varint::read_i64(&mut rest)?;
@@ -145,7 +145,7 @@ impl<'a> Records<'a> {
         self.rest.len()
     }
 
-    #[inline]
+    #[inline(always)]
     fn read(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(varint::read_i32(&mut self.rest)?).ok()?;
         let (body, after) = self.rest.split_at_checked(length)?;

@@ -6,7 +6,7 @@ use std::{borrow::Cow, cmp::Ordering};
 use jiff::tz::TimeZone;
 
 use super::{Arithmetic, Expression, Field, Type, expression::Operator};
-use crate::{Row, Value, row::Remark, time::Written};
+use crate::{Row, Value, row::Remark, short_number::ShortNumber, time::Written};
 
 impl Expression {
     #[inline]
@@ -14,7 +14,18 @@ impl Expression {
         match &self.operator {
             Operator::Literal(Value::Integer(number)) => Value::Integer(*number),
             Operator::Path(field, steps, number) => row.path(*field, steps, *number),
+            Operator::Field(Field::Key) => row.key(),
             _ => self.compute(row),
+        }
+    }
+
+    /// Returns what [`Self::evaluate`] would, if that is a short number that needs no computing.
+    #[inline]
+    pub(crate) fn short_number(&self, row: &Row<'_>) -> Option<ShortNumber> {
+        match &self.operator {
+            Operator::Literal(value) => ShortNumber::of(value),
+            Operator::Path(field, steps, number) => row.short_number(*field, steps, *number),
+            _ => None,
         }
     }
 
@@ -24,6 +35,9 @@ impl Expression {
         let Operator::Cast(Type::Time) = self.operator else {
             return Some(self.evaluate(row).nanoseconds()?.div_euclid(1_000_000) as i64);
         };
+        if let Some(ms) = self.operands[0].short_number(row).and_then(ShortNumber::recent_time_ms) {
+            return Some(ms);
+        }
         let value = self.operands[0].evaluate(row);
         let ms = if value.is_null() { return None } else { value.time_ms() };
         if ms.is_none() {
@@ -104,6 +118,11 @@ impl Expression {
     /// Returns `None` for NULL.
     pub(crate) fn test<'a>(&'a self, row: &Row<'a>) -> Option<bool> {
         if let (Operator::Compare(test), [one, other]) = (&self.operator, &self.operands[..]) {
+            if let Some(limit) = other.short_number(row)
+                && let Some(number) = one.short_number(row)
+            {
+                return number.double.partial_cmp(&limit.double).map(test);
+            }
             return holds(row, &one.evaluate(row), &other.evaluate(row), *test);
         }
         match self.evaluate(row) {

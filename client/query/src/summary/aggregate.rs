@@ -1,7 +1,7 @@
 //! The state of one aggregate in one row. Its result does not depend on the order in which the records are added,
 //! except for the last digit of a sum of doubles.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, fmt::Write};
 
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use super::{
     counters::{CounterId, Counters, LastReadings},
     quantiles::Quantiles,
 };
-use crate::{Row, Type, Value, row::Remark};
+use crate::{Row, Type, Value, row::Remark, short_number::ShortNumber};
 
 /// The longest value of a group, and of `MIN`, `MAX`, `FIRST` and `LAST`. A longer one counts as unreadable.
 const VALUE_BYTES_MAX: usize = 16 << 10;
@@ -68,55 +68,38 @@ fn unknown() -> f64 {
     f64::NAN
 }
 
-/// The value of an aggregate's operand, with the number that it stands for.
-pub(super) struct Operand<'a> {
-    pub value: Value<'a>,
-    number: Option<Option<Value<'static>>>,
-}
-
-impl<'a> Operand<'a> {
-    pub fn new(value: Value<'a>) -> Self {
-        Self { value, number: None }
-    }
-
-    /// A number in quotes counts, unless the query has made it text.
-    #[inline]
-    fn number(&mut self, column: &Column, row: &Row<'_>) -> Option<&Value<'static>> {
-        let unquoted = |value: &Value<'_>| {
-            let number = value.unquoted().filter(|_| column.operand.result != Type::Text)?.number();
-            number.inspect(|_| row.remark(Remark::Unquoted))
-        };
-        self.number.get_or_insert_with(|| self.value.number().or_else(|| unquoted(&self.value))).as_ref()
-    }
-
-    /// Returns the reading of a counter.
-    pub fn exact_double(&mut self, column: &Column, row: &Row<'_>) -> Option<f64> {
-        self.number(column, row)?.exact_double()
-    }
+/// Returns the number that an operand stands for. One in quotes counts, unless the query has made it text.
+pub(super) fn number_of(operand: &Value<'_>, column: &Column, row: &Row<'_>) -> Option<Value<'static>> {
+    operand.number().or_else(|| {
+        let number = operand.unquoted().filter(|_| column.operand.result != Type::Text)?.number();
+        number.inspect(|_| row.remark(Remark::Unquoted))
+    })
 }
 
 /// Appends the JSON of a value, unless that is too long to keep.
 #[inline]
-pub(super) fn store(out: &mut CompactString, row: &Row<'_>, value: &Value<'_>) -> Option<()> {
+pub(super) fn store(out: &mut impl Write, row: &Row<'_>, value: &Value<'_>) -> Option<()> {
     let needs_no_escape = |text: &str| text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
     match value {
-        Value::Digits(digits) if digits.len() <= VALUE_BYTES_MAX => out.push_str(digits),
+        Value::Digits(digits) if digits.len() <= VALUE_BYTES_MAX => out.write_str(digits).ok(),
         Value::Text(text) if text.len() + 2 <= VALUE_BYTES_MAX && needs_no_escape(text) => {
-            out.push('"');
-            out.push_str(text);
-            out.push('"');
+            out.write_char('"').ok()?;
+            out.write_str(text).ok()?;
+            out.write_char('"').ok()
         }
-        _ => {
-            let mut json = Vec::new();
-            value.write_json(&mut json);
-            if json.len() > VALUE_BYTES_MAX {
-                row.unreadable();
-                return None;
-            }
-            out.push_str(str::from_utf8(&json).ok()?);
-        }
+        _ => store_any(out, row, value),
     }
-    Some(())
+}
+
+#[inline(never)]
+fn store_any(out: &mut impl Write, row: &Row<'_>, value: &Value<'_>) -> Option<()> {
+    let mut json = Vec::new();
+    value.write_json(&mut json);
+    if json.len() > VALUE_BYTES_MAX {
+        row.unreadable();
+        return None;
+    }
+    out.write_str(str::from_utf8(&json).ok()?).ok()
 }
 
 /// Among values that cannot be compared, numbers count. A text such as `ERR` thus hides no reading.
@@ -129,30 +112,42 @@ fn rank(value: &Value<'_>) -> Option<u8> {
 }
 
 impl Aggregate {
-    /// Adds a value that is not null to anything but a counter.
+    /// Adds a number in the usual cases, in which that takes no memory. Returns false in all others.
     #[inline]
-    pub fn add(&mut self, column: &Column, operand: &mut Operand<'_>, row: &Row<'_>, time_ms: i64) {
+    pub fn add_in_place(&mut self, function: Function, number: ShortNumber) -> bool {
+        match (function, &mut *self) {
+            (_, Self::Count(count)) => *count += 1,
+            (_, Self::Sum(..)) => self.add_to_sum(&number.value()),
+            (Function::Min, Self::Chosen(.., known)) => return number.double > *known,
+            (Function::Max, Self::Chosen(.., known)) => return number.double < *known,
+            _ => return false,
+        }
+        true
+    }
+
+    /// Adds a value that is not null to anything but a counter.
+    pub fn add(&mut self, column: &Column, operand: &Value<'_>, row: &Row<'_>, time_ms: i64) {
         let place = (time_ms, row.partition, row.record.offset);
         match (column.function, &mut *self) {
             (Function::Count, Self::Count(count)) => *count += 1,
             (Function::Count, _) => *self = Self::Count(1),
-            (Function::Sum | Function::Avg, _) => self.add_number(operand.number(column, row), row),
-            (Function::Quantile(_), _) => self.add_to_quantiles(operand.number(column, row), row),
+            (Function::Sum | Function::Avg, _) => self.add_number(number_of(operand, column, row).as_ref(), row),
+            (Function::Quantile(_), _) => self.add_to_quantiles(number_of(operand, column, row).as_ref(), row),
             (Function::First, Self::Chosen(_, known, _)) if place >= *known => {}
             (Function::Last, Self::Chosen(_, known, _)) if place < *known => {}
             (Function::Min | Function::Max, known) => {
-                let double = operand.number(column, row).and_then(Value::double).unwrap_or(unknown());
+                let double = number_of(operand, column, row).and_then(|number| number.double()).unwrap_or(unknown());
                 let wanted = if column.function == Function::Min { Ordering::Less } else { Ordering::Greater };
-                if matches!(known, Self::Chosen(.., known) if double.partial_cmp(known) == Some(wanted.reverse())) {
-                    return;
-                }
-                let unquoted = operand.value.unquoted().filter(|_| !double.is_nan());
-                let value = unquoted.as_ref().unwrap_or(&operand.value);
-                if self.is_outdone_by(value, wanted, row) {
+                let order = if let Self::Chosen(.., known) = known { double.partial_cmp(known) } else { None };
+                let unquoted = operand.unquoted().filter(|_| !double.is_nan());
+                let value = unquoted.as_ref().unwrap_or(operand);
+                // Different numbers can have the same nearest double.
+                let order = order.filter(|order| order.is_ne() && !matches!(value, Value::Time(_)));
+                if order.map_or_else(|| self.is_outdone_by(value, wanted, row), |order| order == wanted) {
                     self.choose(value, place, double, row);
                 }
             }
-            _ => self.choose(&operand.value, place, unknown(), row),
+            _ => self.choose(operand, place, unknown(), row),
         }
     }
 
@@ -180,12 +175,16 @@ impl Aggregate {
         }
     }
 
-    #[inline]
     fn add_number(&mut self, number: Option<&Value<'_>>, row: &Row<'_>) {
         let Some(number) = number else { return drop(row.unreadable()) };
         if !matches!(self, Self::Sum(..)) {
             *self = Self::Sum(0, 0, None);
         }
+        self.add_to_sum(number);
+    }
+
+    #[inline(always)]
+    fn add_to_sum(&mut self, number: &Value<'_>) {
         let Self::Sum(count, integers, doubles) = self else { return };
         *count += 1;
         match *number {

@@ -8,7 +8,7 @@ use tidemark_client::Record;
 
 use super::{
     Column, Function, Plan,
-    aggregate::{Aggregate, Operand},
+    aggregate::{Aggregate, number_of},
     counters::{CounterId, LastReadings, Point},
     rows::Rows,
 };
@@ -54,8 +54,8 @@ pub struct Groups {
 impl<'a> Reading<'_, 'a> {
     /// Returns the counter of a column, and its reading. A counter belongs to one topic and one key, unless the column names it.
     fn counter(&self, (number, column): (usize, &'a Column)) -> Option<(CounterId, Point)> {
-        let mut operand = Operand::new(column.operand.evaluate(self.row));
-        let value = if operand.value.is_null() { return None } else { operand.exact_double(column, self.row) };
+        let operand = Some(column.operand.evaluate(self.row)).filter(|operand| !operand.is_null())?;
+        let value = number_of(&operand, column, self.row).and_then(|number| number.exact_double());
         let Some(value) = value else {
             self.row.unreadable();
             return None;
@@ -69,6 +69,21 @@ impl<'a> Reading<'_, 'a> {
             hasher.write(part);
         }
         Some((hasher.finish(), (self.time_ms, value)))
+    }
+
+    #[inline(never)]
+    fn add_to(&self, cell: &mut Aggregate, (number, column): (usize, &'a Column), is_streaming: bool) {
+        if column.function != Function::Increase {
+            let operand = column.operand.evaluate(self.row);
+            if !operand.is_null() {
+                cell.add(column, &operand, self.row, self.time_ms);
+            }
+        } else if let Some((id, point)) = self.counter((number, column))
+            && let Some(counters) = cell.counters()
+            && !counters.add(id, point, if is_streaming { POINTS_OF_STREAM } else { POINTS_OF_RANGE })
+        {
+            self.row.remark(Remark::Estimated);
+        }
     }
 
     fn counters(&self) -> impl Iterator<Item = (CounterId, Point)> {
@@ -101,25 +116,17 @@ impl Groups {
     /// Adds a reading to its row.
     #[inline]
     pub fn add(&mut self, reading: Reading<'_, '_>) {
-        let Reading { key, time_ms, row, plan } = &reading;
-        let Some(cells) = self.rows.get_mut(key) else { return self.add_row(reading) };
-        let mut operand = Operand::new(Value::Null);
-        for (cell, (number, column)) in cells.iter_mut().zip(plan.aggregates.iter().enumerate()) {
-            self.bytes -= cell.bytes();
+        let Some(cells) = self.rows.get_mut(&reading.key) else { return self.add_row(reading) };
+        let mut short = None;
+        for (number, (cell, column)) in cells.iter_mut().zip(&reading.plan.aggregates).enumerate() {
             if !column.repeats_operand {
-                operand = Operand::new(column.operand.evaluate(row));
+                short = column.operand.short_number(reading.row);
             }
-            if column.function == Function::Increase {
-                let points_max = if self.is_streaming { POINTS_OF_STREAM } else { POINTS_OF_RANGE };
-                if let Some((id, point)) = reading.counter((number, column))
-                    && cell.counters().is_some_and(|counters| !counters.add(id, point, points_max))
-                {
-                    row.remark(Remark::Estimated);
-                }
-            } else if !operand.value.is_null() {
-                cell.add(column, &mut operand, row, *time_ms);
+            if !short.is_some_and(|short| cell.add_in_place(column.function, short)) {
+                self.bytes -= cell.bytes();
+                reading.add_to(cell, (number, column), self.is_streaming);
+                self.bytes += cell.bytes();
             }
-            self.bytes += cell.bytes();
         }
     }
 

@@ -44,6 +44,7 @@ pub(crate) struct Column {
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
     window: Range<i64>,
+    group: String,
 }
 
 impl Plan {
@@ -110,26 +111,27 @@ impl Plan {
         {
             scratch.window = calendar.window_of(time_ms?)?;
         }
-        let mut group = CompactString::const_new("[");
+        let group = &mut scratch.group;
+        group.clear();
+        group.push('[');
         for (index, column) in self.groups.iter().enumerate() {
+            let mut value = column.evaluate(row);
             // 21 and 21.0 are the same group.
-            let value = match column.evaluate(row) {
-                number @ (Value::Digits(_) | Value::Double(_)) => number
-                    .integer()
-                    .map(Value::Integer)
-                    .or_else(|| number.exact_double().map(Value::Double))
-                    .unwrap_or(number),
-                other => other,
-            };
+            if matches!(value, Value::Digits(_) | Value::Double(_))
+                && let Some(number) =
+                    value.integer().map(Value::Integer).or_else(|| value.exact_double().map(Value::Double))
+            {
+                value = number;
+            }
             if index > 0 {
                 group.push(',');
             }
-            if store(&mut group, row, &value).is_none() {
+            if store(group, row, &value).is_none() {
                 group.push_str("null");
             }
         }
         group.push(']');
-        let key = GroupKey { start_ms: scratch.window.start, group };
+        let key = GroupKey { start_ms: scratch.window.start, group: CompactString::new(group) };
         Some(Reading { key, time_ms: time_ms.unwrap_or(-1), row, plan: self })
     }
 }
