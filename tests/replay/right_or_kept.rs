@@ -27,6 +27,29 @@ fn a_field_that_the_proto_file_lacks_stays_in_the_raw_value() {
     assert_eq!(column(&rows, "t"), json!([21, 22]));
     assert_eq!([&rows[0]["_raw"], &rows[1]["_raw"]], [&json!("\x08\x15\x10\x28"), &Value::Null]);
     run(&broker, &format!("{line} --strict")).fails_with("no field 2");
+
+    let widened = b"\x08\x80\x80\x80\x80\x80\x01";
+    let negative = b"\x08\xee\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+    append(&broker, [(0, batch(Compression::None, [(now_ms(), &widened[..]), (now_ms(), negative)]))]);
+    let rows = objects(run(&broker, &format!("{line} --from 2")).success());
+    assert!(rows[0]["_raw"].is_string() && rows[1]["_raw"].is_null() && rows[1]["t"] == -18, "{rows:?}");
+    run(&broker, &format!("{line} --from 2 --strict")).fails_with("too large for the field t");
+}
+
+#[test]
+fn each_reading_of_a_metric_has_its_own_time_or_is_kept() {
+    let pack = r#"[{"bt":1798400000,"n":"t","v":1},{"n":"h","t":0.1,"v":40},{"n":"t","t":86400,"v":2},{"n":"t","t":-86400,"v":30}]"#;
+    let broker = with_lines(1, &format!("k:{pack}\n"));
+    let select = r#"--format ndjson --select "METRIC('t') AS t, METRIC('h') AS h""#;
+    let last = run(&broker, &format!("export t --payload senml {select}"));
+    assert!(last.err.contains("several readings of a metric"), "{last:?}");
+    assert!(objects(last.success())[0]["_raw"].is_string());
+
+    run(&broker, "topic config set t tidemark.payload=senml").success();
+    let rows = objects(run(&broker, &format!("export t --strict {select}")).success());
+    assert_eq!([column(&rows, "t"), column(&rows, "h")], [json!([30, 1, 2]), json!([null, 40, null])]);
+    let day = r#"consume t --from 2026-12-26 --to 2026-12-27 --window 1d --select "MAX(METRIC('t')) AS t""#;
+    assert_eq!(run(&broker, day).json(), json!({"window_start": "2026-12-26T00:00:00.000Z", "t": 30}));
 }
 
 #[test]

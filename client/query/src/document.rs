@@ -90,27 +90,27 @@ fn place_of(name: &[u8], names: &[String]) -> Option<usize> {
     names.iter().position(|own| own.len() == name.len() && own.bytes().zip(name).all(|(one, two)| one == *two))
 }
 
-/// Returns the JSON of the value with a name in a Sparkplug message or a SenML pack. Of several, the last counts.
-pub(crate) fn find_metric<'a>(document: &Document<'a>, name: &str) -> Option<&'a str> {
+/// Returns the JSON of the values with a name in a Sparkplug message or a SenML pack.
+pub(crate) fn find_metric<'a>(document: &Document<'a>, name: &str) -> Vec<&'a str> {
     const SENML_VALUES: [&str; 5] = ["v", "vs", "vb", "vd", "s"];
     let Document::OtherJson(pack) = document else {
-        return find_in_metrics(document.find(&[Step::Member("metrics".to_owned())])?, name, 0);
+        let metrics = document.find(&[Step::Member("metrics".to_owned())]);
+        return metrics.map(|metrics| find_in_metrics(metrics, name, 0)).unwrap_or_default();
     };
-    let entry =
-        json::elements(pack, usize::MAX).into_iter().rfind(|entry| text_of(entry, "n").as_deref() == Some(name))?;
-    SENML_VALUES.into_iter().find_map(|label| json::member(entry, label))
+    let entries = json::elements(pack, usize::MAX).into_iter();
+    let named = entries.filter(|entry| text_of(entry, "n").as_deref() == Some(name));
+    named.filter_map(|entry| SENML_VALUES.into_iter().find_map(|label| json::member(entry, label))).collect()
 }
 
 /// The members of a template follow its name after a slash.
-fn find_in_metrics<'a>(metrics: &'a str, name: &str, depth: usize) -> Option<&'a str> {
+fn find_in_metrics<'a>(metrics: &'a str, name: &str, depth: usize) -> Vec<&'a str> {
     const DEPTH_MAX: usize = 16;
-    json::elements(metrics, usize::MAX).into_iter().rev().find_map(|metric| {
-        match name.strip_prefix(&*text_of(metric, "name")?)? {
-            "" => json::member(metric, "value"),
-            _ if depth == DEPTH_MAX => None,
-            rest => find_in_metrics(json::member(metric, "value")?, rest.strip_prefix('/')?, depth + 1),
-        }
-    })
+    let values = |metric| match name.strip_prefix(&*text_of(metric, "name")?)? {
+        "" => Some(vec![json::member(metric, "value")?]),
+        _ if depth == DEPTH_MAX => None,
+        rest => Some(find_in_metrics(json::member(metric, "value")?, rest.strip_prefix('/')?, depth + 1)),
+    };
+    json::elements(metrics, usize::MAX).into_iter().filter_map(values).flatten().collect()
 }
 
 fn text_of<'a>(object: &'a str, name: &str) -> Option<std::borrow::Cow<'a, str>> {

@@ -131,7 +131,27 @@ impl Query {
 
     /// Whether a record can have several values, each of which gives a row.
     pub fn splits_records(&self) -> bool {
-        self.each().any(|own| matches!(own.payload, Some(Payload::Influx)))
+        self.each().any(|own| matches!(own.payload, Some(Payload::Influx)) || own.splits_moments())
+    }
+
+    /// Whether `METRIC` looks into messages whose readings have their own times.
+    pub(crate) fn splits_moments(&self) -> bool {
+        let has_list = |payload: &&Payload| matches!(payload, Payload::SenMl | Payload::Sparkplug);
+        let own_time = self.payload.as_ref().filter(has_list).and_then(Payload::own_time);
+        self.names.has_metric && self.clock.as_ref().is_some_and(|clock| Some(clock.text.as_str()) == own_time)
+    }
+
+    /// Returns a sentence if only some of the topics name a time.
+    pub(crate) fn note_of_mixed_times(&self) -> Option<String> {
+        let mut without = self.others.iter().filter(|(_, own)| own.clock.is_none()).map(|(topic, _)| topic);
+        let first = without.next().filter(|_| self.payload_time().is_some())?;
+        let further = match without.count() {
+            0 => "names no device's time, so its".to_owned(),
+            count => format!("and {count} more name no device's time, so their"),
+        };
+        Some(format!(
+            "unlike the others, topic {first} {further} timestamps count; set tidemark.payload.time there too"
+        ))
     }
 
     pub fn clock_id(&self) -> ClockId {

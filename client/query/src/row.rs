@@ -13,7 +13,7 @@ use crate::{
     document::{self, Document, Named},
     json::{self, Member},
     language::{Field, Step},
-    payload::mqtt_topic,
+    payload::{Payload, mqtt_topic},
     short_number::ShortNumber,
 };
 
@@ -61,6 +61,10 @@ pub(crate) enum Remark {
     OrderedAsText,
     /// It came late for a counter of which not all readings were kept.
     Estimated,
+    /// It has several readings of a metric, of which only the last counts.
+    Repeated,
+    /// Its local time occurs twice, and its timestamp is near neither.
+    Ambiguous,
 }
 
 impl<'a> Row<'a> {
@@ -149,6 +153,12 @@ impl<'a> Row<'a> {
         self.remark(Remark::Unquoted);
     }
 
+    /// Whether `METRIC` has left out readings.
+    #[doc(hidden)]
+    pub fn has_repeated_metric(&self) -> bool {
+        self.remarks.get() >> Remark::Repeated as u8 & 1 == 1
+    }
+
     pub(crate) fn remark(&self, remark: Remark) {
         self.remarks.update(|bits| bits | 1 << remark as u8);
     }
@@ -211,8 +221,19 @@ impl<'a> Row<'a> {
             if let Document::NotJson(_) = self.document() {
                 self.unreadable();
             }
-            self.noted(number, document::find_metric(self.document(), name).map(Value::from_json))
+            let values = document::find_metric(self.document(), name);
+            if values.len() > 1 {
+                self.remark(Remark::Repeated);
+            }
+            self.noted(number, values.last().copied().map(Value::from_json))
         })
+    }
+
+    /// Returns what tells the series of Influx's lines apart, and nothing for other formats.
+    pub(crate) fn series(&self) -> impl Iterator<Item = &[u8]> {
+        let is_line = self.query.is_some_and(|query| matches!(query.payload, Some(Payload::Influx)));
+        let text = self.record.value.as_deref().filter(|_| is_line).and_then(|bytes| str::from_utf8(bytes).ok());
+        ["measurement", "tags"].into_iter().filter_map(move |name| Some(json::member(text?, name)?.as_bytes()))
     }
 
     pub(crate) fn mqtt_level(&self, number: i64) -> Value<'a> {

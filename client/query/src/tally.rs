@@ -41,7 +41,7 @@ pub struct Tally {
     /// The records whose last elements got no rows.
     pub cut: Count,
     /// The records with each [`Remark`].
-    remarks: [Count; 4],
+    remarks: [Count; 6],
     asked: u64,
     found: u64,
 }
@@ -85,6 +85,9 @@ impl Tally {
             "had a number in quotes, which counts as a number; CAST(… AS TEXT) keeps it text",
             "had digits in quotes whose order as text is not that of their numbers; CAST(… AS DOUBLE) compares numbers",
             "came late and showed a reset between two readings that were far apart, so its increase is estimated",
+            "had several readings of a metric, of which METRIC gives the last; UNNEST gives all, and so does a topic whose \
+             tidemark.payload names the format",
+            "had a local time that occurs twice and came late, so it may be an hour off; let the devices send UTC or an offset",
         ];
         let remarks = self.remarks.iter().zip(remarks).map(|(count, what)| count.note(what));
         [unreadable, timeless, cut]
@@ -92,6 +95,7 @@ impl Tally {
             .chain(remarks)
             .flatten()
             .chain(absent)
+            .chain(query.note_of_mixed_times())
             .chain(query.names.doubts.clone())
             .collect()
     }

@@ -175,6 +175,9 @@ impl Columns {
                     let left = bytes_left.checked_sub(if let Some(Value::Text(text)) = &cell { text.len() } else { 0 });
                     bytes_left = left.unwrap_or(0);
                     let is_read = !row.take_unreadable();
+                    if row.has_repeated_metric() {
+                        cells.refuse(&column.name);
+                    }
                     cell.filter(|cell| left.is_some() && (is_read || *cell != Value::Null)).unwrap_or_else(|| {
                         needs_whole_record |= selected.uses_key_or_headers();
                         cells.refuse(&column.name)

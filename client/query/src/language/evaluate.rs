@@ -102,7 +102,7 @@ impl Expression {
                     return Value::Null;
                 }
                 match operator {
-                    Operator::ToLocalTimestamp(zone) => local_time(&first, &second, zone, row.record.timestamp_ms),
+                    Operator::ToLocalTimestamp(zone) => local_time(&first, &second, zone, row),
                     Operator::Arithmetic(_) | Operator::Abs | Operator::Floor | Operator::Round
                         if matches!((&first, &second), (Value::Text(_), _) | (_, Value::Text(_))) =>
                     {
@@ -146,14 +146,19 @@ fn holds(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>, test: fn(Ordering) -
 }
 
 /// Reads a text without an offset in a zone, and anything else as usual.
-fn local_time(value: &Value<'_>, spelling: &Value<'_>, zone: &TimeZone, near_ms: i64) -> Option<Value<'static>> {
+fn local_time(value: &Value<'_>, spelling: &Value<'_>, zone: &TimeZone, row: &Row<'_>) -> Option<Value<'static>> {
+    const HALF_HOUR_MS: u64 = 1_800_000;
     let spelling = if let Value::Text(spelling) = spelling { spelling } else { "" };
     let written = match value {
         _ if spelling.contains('%') => Written::with_format(spelling, &value.clone().into_text())?,
         Value::Text(text) if value.unquoted().is_none() => Written::parse(text)?,
         _ => return value.to_time(spelling),
     };
-    Value::from_nanoseconds(written.in_zone(zone, near_ms).nanoseconds())
+    let time = written.in_zone(zone, row.record.timestamp_ms);
+    if written.is_ambiguous_in(zone) && time.milliseconds().abs_diff(row.record.timestamp_ms) >= HALF_HOUR_MS {
+        row.remark(Remark::Ambiguous);
+    }
+    Value::from_nanoseconds(time.nanoseconds())
 }
 
 fn compare(row: &Row<'_>, one: &Value<'_>, other: &Value<'_>) -> Option<Ordering> {

@@ -175,6 +175,10 @@ impl Expression {
         matches!(self.operator, Operator::Literal(_))
     }
 
+    pub(crate) fn is_topic(&self) -> bool {
+        matches!(self.operator, Operator::Field(Field::Topic))
+    }
+
     /// Whether it reads nothing of a record.
     pub(crate) fn is_constant(&self) -> bool {
         self.is_literal() || !self.operands.is_empty() && self.operands.iter().all(Self::is_constant)

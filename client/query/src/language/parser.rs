@@ -60,6 +60,7 @@ pub(crate) struct Names {
     /// Sentences about what was probably meant otherwise.
     pub doubts: Vec<String>,
     pub has_aggregate: bool,
+    pub has_metric: bool,
     /// Whether the text is a JMS selector, in which each name is a property.
     pub is_selector: bool,
 }

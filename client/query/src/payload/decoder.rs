@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost_reflect::MessageDescriptor;
 use tidemark_client::{Client, Record};
 
-use super::{Births, Payload, for_each_part, protobuf, sparkplug::Address, values::Decoded};
+use super::{Births, Payload, for_each_part, moments, protobuf, sparkplug::Address, values::Decoded};
 use crate::{
     AvroSchema, Count, Query, SchemaError, SchemaSource,
     avro::{Schemas, Side, Undecoded},
@@ -16,13 +16,25 @@ use crate::{
 /// `None` if the bytes are not meant to be decoded, and otherwise the result or the cause of the failure.
 type Converted = Option<Result<(Arc<AvroSchema>, Decoded), String>>;
 
+#[derive(Debug, Default)]
+struct Format {
+    payload: Option<Payload>,
+    splits_moments: bool,
+}
+
+impl Format {
+    fn of(query: &Query) -> Self {
+        Self { payload: query.payload.clone(), splits_moments: query.splits_moments() }
+    }
+}
+
 /// Decodes a sequence of records.
 #[derive(Debug)]
 pub struct Decoder {
     pub(crate) source: Option<SchemaSource>,
-    payload: Option<Payload>,
+    format: Format,
     /// The formats of the topics whose settings differ.
-    others: BTreeMap<String, Option<Payload>>,
+    others: BTreeMap<String, Format>,
     /// The value of the last record, if its JSON lacks something.
     original: Option<Bytes>,
     /// Whether the last record has become several values, one on each line.
@@ -44,7 +56,7 @@ pub struct Decoder {
 impl Decoder {
     /// Creates a decoder for records that exist already, and that name their schemas.
     pub fn new(source: SchemaSource) -> Self {
-        Self::with(Some(source), None)
+        Self::with(Some(source), Format::default())
     }
 
     /// Like [`Self::new`], and also decodes the payload that the query names. Returns `None` if there is nothing to do.
@@ -52,23 +64,23 @@ impl Decoder {
         let payloads = || query.each().filter_map(|own| own.payload.as_ref());
         let births =
             payloads().any(|payload| matches!(payload, Payload::Sparkplug)).then(|| Births::new(client.clone()));
-        let others = query.others.iter().map(|(topic, own)| (topic.clone(), own.payload.clone())).collect();
+        let others = query.others.iter().map(|(topic, own)| (topic.clone(), Format::of(own))).collect();
         (source.is_some() || payloads().next().is_some()).then(|| Self {
             births,
             others,
-            ..Self::with(source, query.payload.clone())
+            ..Self::with(source, Format::of(query))
         })
     }
 
     /// Creates a decoder that needs no cluster. It knows no registry, and no aliases of Sparkplug.
     pub fn offline(query: &Query) -> Self {
-        Self::with(None, query.payload.clone())
+        Self::with(None, Format::of(query))
     }
 
-    fn with(source: Option<SchemaSource>, payload: Option<Payload>) -> Self {
+    fn with(source: Option<SchemaSource>, format: Format) -> Self {
         Self {
             source,
-            payload,
+            format,
             others: BTreeMap::new(),
             original: None,
             has_lines: false,
@@ -209,7 +221,8 @@ impl Decoder {
         partition: i32,
         record: &Record,
     ) -> Result<Converted, SchemaError> {
-        let Some(payload) = self.others.get(topic).unwrap_or(&self.payload) else { return Ok(None) };
+        let format = self.others.get(topic).unwrap_or(&self.format);
+        let Some(payload) = &format.payload else { return Ok(None) };
         let message = if let Payload::Protobuf(message) = payload { Some(message.clone()) } else { None };
         // No message begins with a zero byte, so a registry's serializer has written this one.
         if let Some((message, (_, data))) = message.as_ref().zip(Side::Value.split(record)) {
@@ -223,7 +236,10 @@ impl Decoder {
             }
             _ => None,
         };
-        let decoded = payload.decode(record, birth.as_deref());
+        let mut decoded = payload.decode(record, birth.as_deref());
+        if let Some(Ok(message)) = decoded.as_mut().filter(|_| format.splits_moments) {
+            moments::split(message);
+        }
         Ok(decoded.map(|decoded| decoded.map(|decoded| (self.schema_of(Side::Value, message), decoded))))
     }
 

@@ -9,6 +9,8 @@ mod cbor;
 mod decoder;
 mod format;
 mod influx;
+mod moments;
+mod narrowed;
 mod proto_files;
 mod protobuf;
 mod senml;

@@ -4,7 +4,10 @@
 use prost_reflect::{DynamicMessage, FileDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value};
 use tidemark_record::varint;
 
-use super::values::{self, Decoded};
+use super::{
+    narrowed,
+    values::{self, Decoded},
+};
 use crate::Type;
 
 const DEPTH_MAX: usize = 8;
@@ -15,6 +18,7 @@ pub(super) fn to_json(message: &MessageDescriptor, data: &[u8]) -> Result<Decode
     let decoded = DynamicMessage::decode(message.clone(), values::bounded(data)?);
     let mut out = Decoded::default();
     write_message(&mut out, &decoded.map_err(|cause| format!("the data is no {}: {cause}", message.name()))?)?;
+    out.lack = out.lack.or_else(|| narrowed::find(message, data));
     Ok(out)
 }
 

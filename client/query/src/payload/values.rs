@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// The libraries build a tree, which can take forty times the size of a payload.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 2 << 20;
-const JSON_BYTES_MAX: usize = 16 << 20;
+pub(super) const JSON_BYTES_MAX: usize = 16 << 20;
 
 /// A payload as JSON.
 #[derive(Debug, Default)]

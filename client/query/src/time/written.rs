@@ -84,6 +84,12 @@ impl Written {
         }
     }
 
+    /// Whether it has no offset, and lies in an hour that the clocks repeat.
+    pub(crate) fn is_ambiguous_in(self, zone: &TimeZone) -> bool {
+        self.offset.is_none()
+            && matches!(zone.to_ambiguous_timestamp(self.local).offset(), AmbiguousOffset::Fold { .. })
+    }
+
     const EPOCH: civil::DateTime = civil::date(1970, 1, 1).at(0, 0, 0, 0);
 
     fn of_iso(text: &str) -> Option<Self> {

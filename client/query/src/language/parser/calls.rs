@@ -112,6 +112,7 @@ impl Parser<'_> {
         let name = self.quoted()?;
         self.require(")")?;
         let number = self.path_number(start);
+        self.names.has_metric = true;
         self.build(start, Operator::Metric(name, number), Vec::new())
     }
 
