@@ -12,7 +12,7 @@ use crate::{
     connect::{self, Bootstrap},
     failure::Failure,
     filter_options::{FilterOptions, SummaryOptions},
-    logging,
+    logging, output,
     position::Position,
     reading::{Limits, Range, Read, Request, remote},
     separator::Separator,
@@ -157,6 +157,11 @@ impl Consume {
         }
         let mut read = Read::new(client.clone(), request, schemas, Limits::OF_COMMAND)?;
         read.join_topics(&self.topics).await?;
+        if matches!(from, Some(Position::Time(_))) && read.query.payload_time().is_some() {
+            output::note(
+                "a group or a queue starts by the timestamps; for the device's time, add --where \"time >= '…'\"",
+            );
+        }
         let mut printer = printer.with_filter(read.filter(true));
         let result = match membership {
             Some(config) => share(client, &self.topics, config, &mut printer).await,

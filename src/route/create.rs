@@ -86,6 +86,7 @@ impl Create {
             ));
         }
         self.mention_shorter_retention(&client).await;
+        route::cautions(&client, &new, &query).await.unwrap_or_default().iter().for_each(|note| output::note(note));
         self.wait_for_start(&client.admin()).await?;
         let object = json!({ "route": self.name, "from": self.from, "to": self.to });
         Ok(output::result(self.json, &object, &format!("route {} added: {} -> {}", self.name, self.from, self.to))?)

@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemark_client::admin::{ConfigChange, ConfigEntry, ConfigOp, ConfigResource, ConfigSource};
 use tidemark_operations::{backup::one_topic::Inventory, deletion::Effect};
 
-use super::setting;
+use super::{compacted_times, setting};
 use crate::{
     connect::Bootstrap,
     deletion,
@@ -151,6 +151,8 @@ impl Change {
         }
         if self.dry_run {
             output::note("these settings are valid, and --dry-run has changed nothing");
+        } else {
+            compacted_times::warn(&admin, topic, changes.iter().map(|change| &change.name)).await;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tidemark_client::{
     KafkaError,
     admin::{CreatedTopic, NewTopic},
+    wire::payload,
 };
 use tokio::time::timeout;
 
@@ -77,6 +78,10 @@ impl Create {
             let factor = outcome.as_ref().map(|topic| topic.replication_factor);
             if factor.is_ok_and(|factor| factor == 2 || factor < 0 && self.replication_factor == Some(2)) {
                 output::note(&format!("warning: topic {name} has two replicas: one dead broker stops its writes"));
+            }
+            if outcome.is_ok() && !self.dry_run {
+                let keys = self.config.iter().map(|(key, _)| key).filter(|key| key.starts_with(payload::FORMAT));
+                super::compacted_times::warn(&admin, name, keys).await;
             }
         }
         let single = others.iter().filter(|(_, topic)| topic.as_ref().is_ok_and(|topic| topic.replication_factor == 1));

@@ -1,6 +1,7 @@
 //! `tidemark topic`, with one file per subcommand.
 
 mod command;
+mod compacted_times;
 mod config;
 mod create;
 mod delete;

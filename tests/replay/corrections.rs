@@ -56,6 +56,25 @@ fn a_device_that_was_offline_for_three_hours_gets_its_rows() {
 }
 
 #[test]
+fn a_late_reading_corrects_the_next_one_however_much_later_that_is() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let hours = |hours: &[i64]| String::from_iter(hours.iter().map(|hour| minutes("a", hour * 60..hour * 60 + 1)));
+    write(&broker, "t", &hours(&[0, 1, 53, 54, 500]));
+    run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct")).success();
+    for late in [2, 102, 101] {
+        await_equal(&broker, "t");
+        write(&broker, "t", &hours(&[late]));
+    }
+    await_equal(&broker, "t");
+    assert_eq!(run(&broker, "consume u --read-committed").success().lines().count(), 5 + 3 * 2);
+
+    // The rows are older than the retention, and count from their writing.
+    let rows = objects(run(&broker, "consume u --to 2026-09-21T01:00Z --json").success());
+    assert!(rows.len() == 1 && rows[0]["timestamp"].as_i64() > Some(now_ms() - 600_000), "{rows:?}");
+}
+
+#[test]
 fn no_row_is_corrected_from_a_part_of_its_records() {
     let broker = with_lines(1, "");
     run(&broker, "topic config set t tidemark.payload.time=value.at").success();
@@ -65,8 +84,11 @@ fn no_row_is_corrected_from_a_part_of_its_records() {
     let before = final_rows(&broker, "consume u");
     delete_below(&broker, "t", 0, 30);
     write(&broker, "t", &minutes("a", 10..11));
-    await_output(&broker, "route list --json", r#""late_records":1"#);
+    await_output(&broker, "route list --json", r#""late_records":1,"#);
     assert_eq!(final_rows(&broker, "consume u"), before);
+    delete_below(&broker, "t", 0, 70);
+    write(&broker, "t", &[minutes("b", 60..67), minutes("b", 180..185)].concat());
+    await_output(&broker, "route list --json", r#""late_records":8,"#);
 
     run(&broker, "topic create state -c cleanup.policy=compact").success();
     run(&broker, "route add s --from state --to v --window 1h --late correct").fails_with("compacted");

@@ -210,3 +210,30 @@ fn a_question_gets_little_more_from_the_broker_than_its_answer() {
     let later = format!("export t --format ndjson --from @{} --to @{}", begun_ms + 3_606_000, begun_ms + 3_608_000);
     assert_eq!(numbers(&rows(&broker, &later)), [6, 7, 9999]);
 }
+
+#[test]
+fn the_series_of_influx_are_counters_of_their_own() {
+    let broker = with_lines(1, "k:e,m=a kwh=100 1798400000\nk:e,m=b kwh=5000 1798400001\nk:e,m=a kwh=101 1798400002\n");
+    run(&broker, "topic config set t tidemark.payload=influx").success();
+    assert_eq!(run(&broker, r#"consume t --select "INCREASE(value.fields.kwh) AS kwh""#).json()["kwh"], 1.0);
+}
+
+#[test]
+fn it_says_where_the_devices_time_is_doubtful_or_does_not_count() {
+    let broker = with_lines(1, "k:{\"at\":\"2025-10-26 02:30\"}\n");
+    write(&broker, "t2", "k:{}\n");
+    for (line, note) in [
+        (r#"topic config set t "tidemark.payload.time=TO_TIMESTAMP(value.at, 'Europe/Berlin')""#, ""),
+        ("export t", "a local time that occurs twice"),
+        ("export t* --from 2025-10-01 --to 2025-11-01", "topic t2 names no device's time"),
+        ("route add r --from t* --to u", "differ in their tidemark.payload settings"),
+        ("route add s --from t --to u --window 1d", "deletes the rows of windows that are older"),
+        ("consume t --group g --from 2026-01-01 --max 1", "starts by the timestamps"),
+        ("topic config set t cleanup.policy=compact", "a backlog replaces a newer reading"),
+        ("topic create v -c cleanup.policy=compact -c tidemark.payload=senml", "a backlog replaces a newer reading"),
+    ] {
+        let done = run(&broker, line);
+        assert!(done.err.contains(note), "{line}: {done:?}");
+        done.success();
+    }
+}

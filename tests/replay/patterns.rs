@@ -1,6 +1,6 @@
 //! A route reads all topics of a pattern, also those that come later.
 
-use harness::{Broker, until};
+use harness::{Broker, topics::delete_below, until};
 use serde_json::json;
 
 use super::{
@@ -53,6 +53,27 @@ fn a_summary_of_all_sites_gets_the_backlog_of_one_that_comes_late() {
         await_equal(&core, "*.sensors");
         edges.push(site);
     }
+}
+
+#[test]
+fn what_one_site_has_deleted_holds_back_no_row_of_another() {
+    let broker = program::broker().start();
+    for site in ["cut", "gone", "whole"] {
+        run(&broker, &format!("topic create {site}.sensors {NAMED}")).success();
+        write(&broker, &format!("{site}.sensors"), &minutes("meter", 0..120));
+    }
+    run(&broker, "route add r --from *.sensors --to u --window 1h --group-by topic --grace 100ms").success();
+    run(&broker, "route add s --from *.sensors --to v --window 1h --grace 100ms").success();
+    until("each site has its rows", || run(&broker, "consume u --read-committed").out.lines().count() == 6);
+    sites::await_output(&broker, "consume v --read-committed", "T01:00");
+    delete_below(&broker, "cut.sensors", 0, 100);
+    run(&broker, "topic delete gone.sensors").success();
+    write(&broker, "cut.sensors", &minutes("late", 0..3));
+    write(&broker, "whole.sensors", &minutes("late", 0..5));
+    sites::await_output(&broker, "consume u --read-committed", r#""topic":"whole.sensors","count":65"#);
+    sites::await_output(&broker, "route list", "3 records came too late for a window of which the source");
+    sites::await_output(&broker, "route list", "with `--group-by topic`");
+    assert_eq!(run(&broker, "consume u --read-committed").out.matches("cut.sensors").count(), 2);
 }
 
 #[test]

@@ -18,6 +18,9 @@ const PAUSE_FACTOR: u32 = 3;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// A follower that does not catch up gets its corrections this often.
 const PATIENCE: Duration = Duration::from_secs(600);
+/// The search for the next reading of a counter grows in these steps.
+const FIRST_STEP_MS: i64 = 600_000;
+const GROWTH: i64 = 6;
 
 /// A follower with its corrections.
 #[doc(hidden)]
@@ -40,7 +43,10 @@ struct Round {
     /// What the follower must be told at the end.
     end_ms: i64,
     parts: Vec<Part>,
-    unread: Vec<TopicReaderConfig>,
+    unread: Vec<Range<i64>>,
+    /// The end of the times that are being read, and how far the next search for the readings of counters goes beyond it.
+    reached_ms: i64,
+    step_ms: i64,
     summaries: Option<(Summaries, Report)>,
 }
 
@@ -124,16 +130,41 @@ impl Corrected {
         if self.config.query.has_own_window_time() && !spans.is_empty() {
             spans = vec![self.times.clone()];
         }
-        let bounds = |span: Range<i64>| TopicReaderConfig {
-            from: Some(span.start.max(self.times.start))
-                .filter(|ms| *ms > i64::MIN)
-                .map_or(Bound::Earliest, Bound::Timestamp),
+        spans.reverse();
+        let outdated = Arc::new(outdated);
+        Ok(Box::new(Round {
+            begun,
+            outdated,
+            end_ms,
+            parts,
+            unread: spans,
+            reached_ms: 0,
+            step_ms: 0,
+            summaries: None,
+        }))
+    }
+
+    fn range(&self, round: &Round, span: &Range<i64>) -> TableRange {
+        let from = Some(span.start.max(self.times.start)).filter(|ms| *ms > i64::MIN);
+        let bounds = TopicReaderConfig {
+            from: from.map_or(Bound::Earliest, Bound::Timestamp),
             to: Bound::Timestamp(span.end.min(self.times.end)),
             isolation: self.isolation,
             ..TopicReaderConfig::default()
         };
-        let unread = spans.into_iter().rev().map(bounds).collect();
-        Ok(Box::new(Round { begun, outdated: Arc::new(outdated), end_ms, parts, unread, summaries: None }))
+        TableRange::of(round.parts.clone(), bounds)
+    }
+
+    /// Returns the summary of the following windows, if they may have the next reading of a corrected counter.
+    fn look_further(&self, round: &mut Round) -> Option<(Summaries, Report)> {
+        let (summaries, report) = round.summaries.take().filter(|(summaries, _)| summaries.has_unsettled_counters())?;
+        let until_ms = round.outdated.next_readings_until_ms?.min(self.times.end);
+        let end_ms =
+            self.config.query.end_of_window(round.reached_ms.saturating_add(round.step_ms).min(until_ms - 1))?;
+        let span = Some(round.reached_ms..end_ms).filter(|span| span.start < until_ms)?;
+        round.reached_ms = span.end;
+        round.step_ms = round.step_ms.saturating_mul(GROWTH);
+        Some((summaries.continue_in(self.range(round, &span)), report))
     }
 
     /// Returns the round unless it has ended.
@@ -143,13 +174,14 @@ impl Corrected {
         events: &mut Vec<Event>,
     ) -> Result<Option<Box<Round>>, ExportError> {
         let Some((summaries, report)) = &mut round.summaries else {
-            let Some(bounds) = round.unread.pop() else {
+            let Some(span) = round.unread.pop() else {
                 self.follower.finish_corrections(round.end_ms);
                 self.not_before = Instant::now() + (PAUSE_FACTOR * round.begun.elapsed()).min(PAUSE_MAX);
                 return Ok(None);
             };
-            let range = TableRange::of(round.parts.clone(), bounds);
-            let mut summaries = Summaries::new(self.client.clone(), self.config.clone(), range);
+            round.reached_ms = span.end;
+            round.step_ms = FIRST_STEP_MS;
+            let mut summaries = Summaries::new(self.client.clone(), self.config.clone(), self.range(&round, &span));
             summaries.restrict(round.outdated.clone());
             round.summaries = Some((summaries, Report::default()));
             return Ok(Some(round));
@@ -166,7 +198,7 @@ impl Corrected {
                 row.headers.push(Header { name: CORRECTED.into(), value: Some("true".into()) });
                 events.push(Event::Record(-1, row));
             }
-            SummaryStep::End => round.summaries = None,
+            SummaryStep::End => round.summaries = self.look_further(&mut round),
         }
         Ok(Some(round))
     }

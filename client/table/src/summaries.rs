@@ -3,7 +3,10 @@
 //! A pass keeps the first rows that fit into the memory. It notes which blocks of offsets have records for later rows,
 //! and the next pass reads only those. A range that is roughly sorted by time is thus read at most about twice.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tidemark_client::{Bound, Client, MissCause, Position, Record};
 use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, note_of_resets};
@@ -43,6 +46,8 @@ pub struct Summaries {
     scan: Option<(usize, Part, Scan)>,
     /// The search for the readings from which the counters of this pass count, until it has ended.
     earlier: Option<Box<Earlier>>,
+    /// The counters whose last reading is in a corrected row, so that the row of their next one is wanted too.
+    unsettled: BTreeSet<u64>,
     offsets_read: u64,
 }
 
@@ -62,6 +67,7 @@ impl Summaries {
             unread: filled.rev().map(|(index, _)| (i64::MIN, (index, 0))).collect(),
             scan: None,
             earlier: Earlier::new(&client, &config, &range),
+            unsettled: BTreeSet::new(),
             offsets_read: 0,
             client,
             config,
@@ -72,6 +78,28 @@ impl Summaries {
     /// Computes only these rows.
     pub(crate) fn restrict(&mut self, only: Arc<Outdated>) {
         self.rows.only = Some((only, self.config.query.has_counters()));
+    }
+
+    /// Whether the row of a counter's next reading must still be found.
+    pub(crate) fn has_unsettled_counters(&self) -> bool {
+        !self.unsettled.is_empty()
+    }
+
+    /// Goes on with the range that follows the one that has ended.
+    pub(crate) fn continue_in(self, range: TableRange) -> Self {
+        let next = Self::new(self.client, self.config, range);
+        Self { rows: Rows { from: None, to: None, ..self.rows }, unsettled: self.unsettled, ..next }
+    }
+
+    fn wants_first_row(&mut self) -> bool {
+        let Some(((only, _), key)) = self.rows.only.as_ref().zip(self.rows.groups.first_key()) else { return true };
+        let is_outdated = only.contains(key);
+        let mut is_wanted = is_outdated;
+        for id in self.rows.groups.first_counters() {
+            is_wanted |= self.unsettled.remove(&id);
+            self.unsettled.extend(is_outdated.then_some(id));
+        }
+        is_wanted
     }
 
     /// Returns how many offsets the first pass has read.
@@ -108,8 +136,8 @@ impl Summaries {
             if !Box::pin(earlier.step(&self.client, &self.config, &self.range, &mut self.rows.groups)).await? {
                 self.earlier = None;
             }
-        } else if let Some(key) = self.rows.groups.first_key() {
-            let is_wanted = self.rows.only.as_ref().is_none_or(|(only, _)| only.contains(key));
+        } else if self.rows.groups.first_key().is_some() {
+            let is_wanted = self.wants_first_row();
             let row = self.rows.groups.take_first(&self.config.query).filter(|_| is_wanted);
             self.rows.groups.limit_counters(self.config.summary_bytes_max / 2);
             return Ok(row.map_or(SummaryStep::Read, SummaryStep::Row));

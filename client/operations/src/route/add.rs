@@ -1,6 +1,9 @@
 //! Adds a route, and its target if that is missing.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tidemark_client::{
     Client, KafkaError,
@@ -17,6 +20,8 @@ use crate::{
     error::{Result, refused},
     only,
 };
+
+pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
 /// The settings that a new target takes from its source, so that it accepts and keeps the same records.
 const INHERITED: [&str; 7] = [
@@ -77,16 +82,37 @@ pub async fn add(client: &Client, route: &NewRoute, query: &Query) -> Result<Opt
     Ok(Some(topic))
 }
 
-/// The first topic of a pattern stands for all of them.
-async fn new_target(client: &Client, route: &NewRoute, query: &Query) -> Result<NewTopic> {
-    let has_pattern = is_pattern(&route.source);
-    let mut model = Some(route.source.clone());
-    if has_pattern {
-        let names = client.admin().list_topics().await?.into_iter().map(|topic| topic.name);
-        model = names.filter(|name| matches(&route.source, name) && !is_reserved(name)).min();
+/// Returns the topics that a route reads now, by their names.
+pub(super) async fn sources(client: &Client, route: &NewRoute) -> Result<Vec<String>> {
+    if !is_pattern(&route.source) {
+        return Ok(vec![route.source.clone()]);
     }
-    let Some(model) = model else { return Ok(NewTopic::new(&route.target)) };
-    let source = client.topic(&model).await?;
+    let names = client.admin().list_topics().await?.into_iter().map(|topic| topic.name);
+    let is_source = |name: &String| matches(&route.source, name) && !is_reserved(name) && *name != route.target;
+    Ok(BTreeSet::from_iter(names.filter(is_source)).into_iter().collect())
+}
+
+pub(super) async fn has_device_time(client: &Client, sources: &[String], query: &Query) -> Result<bool> {
+    Ok(Arc::new(query.clone()).for_topics(client, sources).await?.payload_time().is_some())
+}
+
+async fn new_target(client: &Client, route: &NewRoute, query: &Query) -> Result<NewTopic> {
+    let sources = sources(client, route).await?;
+    let mut topic = match sources.first() {
+        Some(first) => modelled_on(client, first, route, query).await?,
+        None => NewTopic::new(&route.target),
+    };
+    // The source keeps a backlog from its arrival on, and the target must not delete its rows as too old.
+    if query.window().is_some() && (is_pattern(&route.source) || has_device_time(client, &sources, query).await?) {
+        let own = [(TIMESTAMP_TYPE, "LogAppendTime"), (payload::TIME, "value.window_start")];
+        topic.configs.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    Ok(topic)
+}
+
+async fn modelled_on(client: &Client, model: &str, route: &NewRoute, query: &Query) -> Result<NewTopic> {
+    let has_pattern = is_pattern(&route.source);
+    let source = client.topic(model).await?;
     let replicas = source.partitions.first().map_or(1, |partition| partition.replicas.len());
     let mut topic =
         NewTopic::new(&route.target).partitions(source.partitions.len() as i32).replication_factor(replicas as i16);
@@ -97,12 +123,12 @@ async fn new_target(client: &Client, route: &NewRoute, query: &Query) -> Result<
         _ if payload::KEYS.contains(&name) => query.columns().is_none(),
         _ => INHERITED.contains(&name),
     };
-    topic.configs = settings_of(client, &model).await?.into_iter().filter(|(name, _)| is_inherited(name)).collect();
+    topic.configs = settings_of(client, model).await?.into_iter().filter(|(name, _)| is_inherited(name)).collect();
     Ok(topic)
 }
 
 /// Returns a topic's own settings. A user who may not see them gets none.
-async fn settings_of(client: &Client, topic: &str) -> Result<BTreeMap<String, String>> {
+pub(super) async fn settings_of(client: &Client, topic: &str) -> Result<BTreeMap<String, String>> {
     let described = client.admin().describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await?;
     let all = described.into_iter().flat_map(|(_, settings)| settings.unwrap_or_default());
     Ok(all

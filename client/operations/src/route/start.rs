@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use tidemark_client::{
-    Bound, Client, Event, Isolation, TopicReader, TopicReaderConfig,
+    Bound, Client, Event, Isolation, Record, TopicReader, TopicReaderConfig,
     admin::NewRoute,
     wire::{route_sources::START, topic_pattern::is_pattern},
 };
-use tidemark_query::{Clauses, Decoder, FollowError, Query, RecordFilter, SchemaSource, time};
+use tidemark_query::{Clauses, Decoder, FollowError, Query, RecordFilter, SchemaSource, Value, json, time};
 
 use crate::error::{Result, refused};
 
@@ -81,11 +81,17 @@ pub async fn newest_row_ms(client: &Client, topic: &str) -> Result<Option<i64>> 
     };
     let (mut reader, mut newest) = (TopicReader::open(client.clone(), topic, config).await?, None);
     while let Some(event) = reader.next().await? {
-        if let Event::Record(_, record) = event
-            && record.timestamp_ms <= client.environment().now_ms()
-        {
-            newest = newest.max(Some(record.timestamp_ms));
+        if let Event::Record(_, record) = event {
+            let ms = window_start_ms(&record).unwrap_or(record.timestamp_ms);
+            newest = newest.max(Some(ms).filter(|ms| *ms <= client.environment().now_ms()));
         }
     }
     Ok(newest)
+}
+
+/// The timestamp of a row may be the time at which it was written.
+fn window_start_ms(row: &Record) -> Option<i64> {
+    let members = json::members(str::from_utf8(row.value.as_ref()?).ok()?)?;
+    let (_, start) = members.first().filter(|(name, _)| name == "window_start")?;
+    Some(Value::from_json(start).time()?.as_millisecond())
 }

@@ -1,5 +1,5 @@
 //! The readings of counters, for `INCREASE`. A reading adds its rise since the one before it to its own window. After a
-//! fall, the counter has begun again at zero, so the reading adds its whole value.
+//! fall, the counter has begun again at zero, so the reading adds its whole value, unless that is negative.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -126,7 +126,7 @@ impl LastReadings {
             let mut previous = start;
             for (_, value) in points {
                 if *value < previous {
-                    increase += previous;
+                    increase += previous - value.min(0.0);
                     self.resets += 1;
                 }
                 previous = *value;
@@ -136,11 +136,13 @@ impl LastReadings {
         total
     }
 
-    pub fn advance(&mut self, id: CounterId, point: Point) {
+    /// Returns the time of the counter's last reading.
+    pub fn advance(&mut self, id: CounterId, point: Point) -> i64 {
         let known = self.points.entry(id).or_insert(point);
         if *known < point {
             *known = point;
         }
+        known.0
     }
 
     /// Chooses those of these counters that have no last reading, and returns whether there are any.
@@ -193,6 +195,13 @@ mod tests {
             let found = LastReadings::default().finish(&row);
             prop_assert!(found == Some(rises.sum()) || estimated > 0 && points_max == 16, "{found:?}");
         }
+    }
+
+    #[test]
+    fn a_fall_below_zero_takes_nothing_away() {
+        let mut row = Counters::default();
+        assert!([-5.0, -7.0, -6.0].into_iter().zip(0..).all(|(value, ms)| row.add(1, (ms, value), 128)));
+        assert_eq!(LastReadings::default().finish(&row), Some(1.0));
     }
 
     #[test]

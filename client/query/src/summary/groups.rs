@@ -52,7 +52,8 @@ pub struct Groups {
 }
 
 impl<'a> Reading<'_, 'a> {
-    /// Returns the counter of a column, and its reading. A counter belongs to one topic and one key, unless the column names it.
+    /// Returns the counter of a column, and its reading. A counter belongs to one topic, key and series of Influx, unless
+    /// the column names it.
     fn counter(&self, (number, column): (usize, &'a Column)) -> Option<(CounterId, Point)> {
         let operand = Some(column.operand.evaluate(self.row)).filter(|operand| !operand.is_null())?;
         let value = number_of(&operand, column, self.row).and_then(|number| number.exact_double());
@@ -64,7 +65,8 @@ impl<'a> Reading<'_, 'a> {
         let name = named.as_deref().map(str::as_bytes).or(self.row.record.key.as_deref()).unwrap_or_default();
         // Routes store the id, so it must not depend on the release or the machine.
         let mut hasher = twox_hash::XxHash64::with_seed(number as u64);
-        for part in [self.row.topic.as_bytes(), self.key.group.as_bytes(), name] {
+        let series = self.row.series().filter(|_| named.is_none());
+        for part in [self.row.topic.as_bytes(), self.key.group.as_bytes(), name].into_iter().chain(series) {
             hasher.write(&(part.len() as u32).to_le_bytes());
             hasher.write(part);
         }
@@ -172,9 +174,16 @@ impl Groups {
         }
     }
 
-    /// Takes a reading whose row is finished, so that later rows count from it.
-    pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>) {
-        reading.counters().for_each(|(id, point)| self.last.advance(id, point));
+    /// Takes a reading whose row is finished, so that later rows count from it. Returns the latest time that its counters had
+    /// in the finished rows.
+    pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>) -> Option<i64> {
+        reading.counters().map(|(id, point)| self.last.advance(id, point)).max()
+    }
+
+    /// Returns what identifies the counters of the first row.
+    #[doc(hidden)]
+    pub fn first_counters(&self) -> impl Iterator<Item = u64> {
+        self.rows.iter().take(1).flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::counter_ids))
     }
 
     /// Limits the memory for the last readings of counters, and returns it.

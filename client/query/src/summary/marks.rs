@@ -8,13 +8,20 @@ use serde::{Deserialize, Serialize};
 /// The most marks of a partition. They lie closer together among the newer records.
 const MARKS_MAX: usize = 16;
 const DISTANCE_MIN_MS: i64 = 1000;
+/// The most topics that are remembered after they were deleted.
+const GONE_MAX: usize = 1024;
 
 /// The marks of each topic and partition. Routes store this, so its names must stay.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Marks {
     topics: BTreeMap<String, BTreeMap<i32, Partition>>,
-    /// The latest time of any record that is known to be deleted.
-    pub deleted_ms: Option<i64>,
+    /// For each topic, the latest time that a deleted record may have had.
+    pub deleted: BTreeMap<String, i64>,
+    /// The same for the topics that have found no room there.
+    pub deleted_elsewhere_ms: Option<i64>,
+    /// The latest of all these times, and of those that have become known since it was last taken.
+    deleted_anywhere_ms: Option<i64>,
+    pub newly_deleted_ms: Option<i64>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,7 +34,18 @@ struct Partition {
 
 impl Marks {
     pub fn is_empty(&self) -> bool {
-        self.topics.is_empty() && self.deleted_ms.is_none()
+        self.topics.is_empty() && self.deleted_anywhere_ms.is_none()
+    }
+
+    /// Returns the latest time that a deleted record of a topic, or of any, may have had.
+    pub fn deleted_ms(&self, topic: Option<&str>) -> Option<i64> {
+        topic.map_or(self.deleted_anywhere_ms, |topic| self.deleted.get(topic).copied().max(self.deleted_elsewhere_ms))
+    }
+
+    /// Whether it has had records of several topics.
+    pub fn has_many_topics(&self) -> bool {
+        let mut all = self.topics.keys().chain(self.deleted.keys());
+        all.next().is_some_and(|first| all.any(|other| other != first))
     }
 
     pub fn add(&mut self, (topic, partition, offset): (&str, i32, i64), time_ms: i64) {
@@ -58,15 +76,28 @@ impl Marks {
         if let Some(own) = own.filter(|own| own.first_offset < start) {
             own.marks.retain(|(offset, _)| *offset >= start);
             own.first_offset = start;
-            self.deleted_ms = self.deleted_ms.max(Some(own.marks.first().map_or(own.latest_ms, |(_, ms)| *ms)));
+            let ms = own.marks.first().map_or(own.latest_ms, |(_, ms)| *ms);
+            self.note_deleted(topic, ms);
         }
     }
 
     /// Notes that the topics for which `is_gone` holds have lost all their records.
     pub fn forget(&mut self, is_gone: impl Fn(&str) -> bool) {
-        let gone = self.topics.extract_if(.., |topic, _| is_gone(topic));
-        self.deleted_ms =
-            self.deleted_ms.max(gone.flat_map(|(_, all)| all.into_values()).map(|own| own.latest_ms).max());
+        for (topic, all) in Vec::from_iter(self.topics.extract_if(.., |topic, _| is_gone(topic))) {
+            all.into_values().for_each(|own| self.note_deleted(&topic, own.latest_ms));
+        }
+        while self.deleted.len() > self.topics.len() + GONE_MAX
+            && let Some((topic, _)) = self.deleted.iter().min_by_key(|(_, ms)| **ms)
+        {
+            self.deleted_elsewhere_ms = self.deleted_elsewhere_ms.max(self.deleted.remove(&topic.clone()));
+        }
+    }
+
+    fn note_deleted(&mut self, topic: &str, ms: i64) {
+        let known = self.deleted.entry(topic.to_owned()).or_insert(ms);
+        *known = ms.max(*known);
+        self.deleted_anywhere_ms = self.deleted_anywhere_ms.max(Some(ms));
+        self.newly_deleted_ms = self.newly_deleted_ms.max(Some(ms));
     }
 }
 
@@ -96,7 +127,7 @@ mod tests {
             let mut marks = Marks::default();
             (0..COUNT).for_each(|offset| marks.add(("t", 0, offset), offset * 10_000));
             marks.note_start(("t", 0, start));
-            let bound = marks.deleted_ms.unwrap() / 10_000;
+            let bound = marks.deleted_ms(Some("t")).unwrap() / 10_000;
             assert!((start - 1..COUNT - (COUNT - start) / 5).contains(&bound), "{start}: {bound}");
         }
     }

@@ -96,6 +96,11 @@ impl Plan {
         Ok(Some(Self { calendar, grace, corrects, time, groups, aggregates }))
     }
 
+    /// Returns the number of the group that is the topic. With one, each row has the records of one topic.
+    pub fn topic_group(&self) -> Option<usize> {
+        self.groups.iter().position(|group| group.expression.as_ref().is_some_and(Expression::is_topic))
+    }
+
     /// Whether a row depends on the windows before it.
     pub fn has_counters(&self) -> bool {
         self.aggregates.iter().any(|column| column.function == Function::Increase)

@@ -74,6 +74,7 @@ pub(crate) struct Windows {
     grace: Duration,
     pub corrects: bool,
     has_counters: bool,
+    topic_group: Option<usize>,
     /// When the first and the last of the outdated rows were noted.
     outdated_between: Option<(Instant, Instant)>,
     bytes_max: usize,
@@ -99,6 +100,7 @@ impl Windows {
             grace: plan.grace,
             corrects: plan.corrects,
             has_counters: plan.has_counters(),
+            topic_group: plan.topic_group(),
             outdated_between: (!stored.outdated.is_empty()).then(|| (Instant::now(), Instant::now())),
             query,
             bytes_max,
@@ -121,7 +123,7 @@ impl Windows {
             self.stored.marks.add(place, time_ms);
         }
         let has_room = self.is_closed(start) || self.make_room(&reading, now);
-        if self.is_closed(start) && self.may_correct(start) {
+        if self.is_closed(start) && self.may_correct(start, self.topic_group.map(|_| row.topic)) {
             return self.add_late(&reading, now);
         } else if self.is_closed(start) {
             let was_early = self.stored.closed_early.is_some_and(|(first, last)| (first..=last).contains(&start));
@@ -201,7 +203,11 @@ impl Windows {
         let limit = self.bytes_max >> 20;
         [
             self.stored.late.note(match self.corrects {
-                true => "came too late for a window of which the source no longer has all records",
+                true if self.topic_group.is_none() && self.stored.marks.has_many_topics() => {
+                    "came too late for a window of which one of the topics may have deleted records; with `--group-by topic`, \
+                     that holds back no other topic"
+                }
+                true => "came too late for a window of which the source may have deleted records",
                 false => "came too late for a window that had closed; `--late correct` writes new rows for such records",
             }),
             self.stored.without_room.note(&format!(
@@ -209,7 +215,7 @@ impl Windows {
                  records that are not in the order of their times"
             )),
             Some(self.stored.groups.resets_and_beginnings()[0]).filter(|count| *count > 0).map(crate::summary::note_of_resets),
-self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to a day for a later record".to_owned()),
+            self.awaits_mirror.then(|| "the source is a copy, so its last window waits up to a day for a later record".to_owned()),
             last.map(|(start, _)| {
                 format!(
                     "the window of {} lies in the future and stays open until then; check the clocks",

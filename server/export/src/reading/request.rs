@@ -91,7 +91,7 @@ impl Request {
 pub struct Read {
     pub client: Client,
     pub(super) request: Request,
-    pub(super) query: Arc<Query>,
+    pub query: Arc<Query>,
     pub(super) schemas: Option<SchemaSource>,
     limits: Limits,
 }

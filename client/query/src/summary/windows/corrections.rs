@@ -1,21 +1,22 @@
 //! With `--late correct`, notes the rows that late records have changed, and says when they should be computed again.
 
-use super::{BACKLOG_PAUSE, Clocks, Outdated, Reading, Windows};
-
-/// A late reading of a counter also changes the row of the next one, which is looked for within this time.
-const NEXT_READING_MS: i64 = 86_400_000;
+use super::{BACKLOG_PAUSE, Clocks, Outdated, Reading, Stored, Windows};
+use crate::summary::outdated::Limits;
 
 impl Windows {
-    /// Whether the source still has all records of a window, as far as is known.
-    pub(super) fn may_correct(&self, start: i64) -> bool {
-        self.corrects && self.stored.marks.deleted_ms < Some(start)
+    /// Whether a topic, or each of them, still has all records of a window, as far as is known.
+    pub(super) fn may_correct(&self, start: i64, topic: Option<&str>) -> bool {
+        self.corrects && self.stored.marks.deleted_ms(topic) < Some(start)
     }
 
     pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>, now: Clocks) {
-        self.stored.outdated.add(&reading.key, self.calendar.end_of(reading.key.start_ms));
+        let Stored { outdated, groups, .. } = &mut self.stored;
+        outdated.add(&reading.key, self.calendar.end_of(reading.key.start_ms));
         if self.has_counters {
-            self.stored.groups.add_late(reading);
-            self.counters_bytes = self.stored.groups.limit_counters(self.bytes_max / 4);
+            let last_ms = groups.add_late(reading).filter(|ms| *ms > reading.time_ms);
+            outdated.next_readings_until_ms =
+                outdated.next_readings_until_ms.max(last_ms.map(|ms| self.calendar.end_of(ms)));
+            self.counters_bytes = groups.limit_counters(self.bytes_max / 4);
         }
         self.note_outdated(now);
     }
@@ -26,7 +27,7 @@ impl Windows {
 
     /// Frees the memory of a window, whose rows then come from the source. Returns false if that is not possible.
     pub(super) fn postpone(&mut self, start: i64, now: Clocks) -> bool {
-        let is_possible = self.may_correct(start) && !self.is_future(start, now);
+        let is_possible = self.may_correct(start, None) && !self.is_future(start, now);
         if is_possible {
             let finished = self.finished.len();
             self.close(start);
@@ -61,25 +62,30 @@ impl Windows {
         starts: impl Iterator<Item = (&'a str, i32, i64)>,
         now: Clocks,
     ) -> (Outdated, i64) {
-        starts.for_each(|start| self.stored.marks.note_start(start));
-        if let Some(ms) = self.stored.marks.deleted_ms {
-            let lost = self.stored.outdated.take_before(self.calendar.end_of(ms));
-            if let Some(first_ms) = lost.first_ms().filter(|_| self.stored.late.records == 0) {
-                self.stored.late.first = format!("the window of {}", crate::time::format(first_ms));
+        let Stored { marks, outdated, late, .. } = &mut self.stored;
+        starts.for_each(|start| marks.note_start(start));
+        let end_of = |ms: Option<i64>| ms.map_or(i64::MIN, |ms| self.calendar.end_of(ms));
+        let limits = match self.topic_group {
+            None => Limits { of_all_ms: end_of(marks.deleted_ms(None)), ..Limits::default() },
+            Some(topic_group) => Limits {
+                of_all_ms: end_of(marks.deleted_elsewhere_ms),
+                topic_group,
+                of_topics: marks.deleted.iter().map(|(topic, ms)| (topic.clone(), end_of(Some(*ms)))).collect(),
+            },
+        };
+        if let Some((first_ms, records)) = outdated.give_up(&limits, end_of(marks.newly_deleted_ms.take())) {
+            if late.records == 0 {
+                late.first = format!("the window of {}", crate::time::format(first_ms));
             }
-            self.stored.late.records += lost.records();
+            late.records += records;
         }
         let end_ms = self.last_ended(now) + 1;
-        let mut due = self.stored.outdated.clone().take_before(end_ms);
-        if self.has_counters {
-            due.extend(|ms| self.calendar.end_of(ms + NEXT_READING_MS).min(self.closed_end()).min(end_ms));
-        }
-        (due, end_ms)
+        (self.stored.outdated.due(limits, end_ms), end_ms)
     }
 
     /// Notes that the outdated rows before a time have been returned.
     pub fn finish_corrections(&mut self, end_ms: i64, now: Clocks) {
-        self.stored.outdated.take_before(end_ms);
+        self.stored.outdated.finish(end_ms);
         self.outdated_between = (!self.stored.outdated.is_empty()).then_some((now.instant, now.instant));
     }
 }
