@@ -191,7 +191,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--timestamps-only", action="store_true", help="for a release without tidemark.payload")
     options = parser.parse_args()
-    topics = {"timestamp": []} | ({} if options.timestamps_only else {"device-time": NAMED_TIME})
+    topics: dict[str, list[str]] = {"timestamp": []}
+    if not options.timestamps_only:
+        topics["device-time"] = NAMED_TIME
     with tempfile.TemporaryDirectory() as folder:
         broker = Broker(options.program, Path(folder))
         try:

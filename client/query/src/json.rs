@@ -1,6 +1,6 @@
 //! Reads JSON one level at a time without copying it, so that numbers keep the digits with which they were sent.
 //!
-//! [`scan`] is the faster parser. serde_json decides about what that refuses, such as deep nesting or half a surrogate pair.
+//! `json_members` is the faster parser. serde_json decides about what that refuses, such as deep nesting or an escape in a name.
 
 use std::{borrow::Cow, fmt};
 

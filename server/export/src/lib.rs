@@ -2,8 +2,8 @@
 //! the crate is not offered to other programs.
 //!
 //! `reading` reads one range. `directory` exports in rounds and `part` one partition of a round, on the state that
-//! `files` describes. `local` keeps that
-//! state in a directory, and `stored` in a store. `draft` writes a file so that it appears complete or not at all.
+//! `files` describes. `local` keeps that state in a directory, and `stored` in a store. `draft` writes a file so that it
+//! appears complete or not at all.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
 
 mod births;

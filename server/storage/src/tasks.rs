@@ -62,7 +62,7 @@ pub enum TaskKind {
     KeyReload,
     /// Loads a partition's table of idempotency keys, or updates it after one append.
     Dedup,
-    /// Indexes the keys of one partition's new records.
+    /// Indexes the keys or the times of one partition's new records.
     Index,
     /// Schedules the work on the store, or does that of one partition.
     Tiering,
