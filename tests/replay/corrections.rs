@@ -2,8 +2,13 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use harness::{Broker, Process, now_ms, topics::delete_below, until};
+use harness::{
+    Broker, Process, now_ms,
+    topics::{append, batch, delete_below},
+    until,
+};
 use serde_json::{Value, json};
+use tidemark_record::Compression;
 
 use super::setup::{command, objects, run, with_lines, write};
 use crate::{edge::sites::await_output, mqtt::setup::power_cut, program};
@@ -72,6 +77,51 @@ fn a_late_reading_corrects_the_next_one_however_much_later_that_is() {
     // The rows are older than the retention, and count from their writing.
     let rows = objects(run(&broker, "consume u --to 2026-09-21T01:00Z --json").success());
     assert!(rows.len() == 1 && rows[0]["timestamp"].as_i64() > Some(now_ms() - 600_000), "{rows:?}");
+}
+
+#[test]
+fn a_counter_goes_on_from_its_real_previous_reading_or_keeps_its_row() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
+    let later = 60 * 24 * 50 + 60;
+    write(&broker, "t", &at(&[0, later + 1, later + 61, later + 121]));
+    run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct")).success();
+    await_equal(&broker, "t");
+    write(&broker, "t", &at(&[later]));
+    await_equal(&broker, "t");
+
+    let before = final_rows(&broker, "consume u --read-committed");
+    delete_below(&broker, "t", 0, 2);
+    write(&broker, "t", &at(&[later + 62, later + 63]));
+    await_output(&broker, "route list --json", r#""late_records":2,"#);
+    assert_eq!(final_rows(&broker, "consume u --read-committed"), before);
+}
+
+#[test]
+fn a_route_that_continues_another_loses_no_rise() {
+    for settings in [NAMED, "-c retention.ms=-1"] {
+        let broker = program::broker().start();
+        run(&broker, &format!("topic create t {settings}")).success();
+        let write_stamped = |range: Range<i64>| {
+            for line in minutes("a", range).lines() {
+                let value = line.split_once(':').unwrap().1;
+                let ms = serde_json::from_str::<Value>(value).unwrap()["at"].as_i64().unwrap();
+                append(&broker, [(0, batch(Compression::None, [(ms, value.as_bytes())]))]);
+            }
+        };
+        write_stamped(58..62);
+        let query = format!("{SUMS} --grace 100ms --late correct");
+        let follower =
+            Process::start(command(broker.kafka(), &format!("consume t -F --from 2026-09-21T01:00Z {query}")));
+        run(&broker, &format!("route add r --from t --to u {query} --start 2026-09-21T01:00Z")).success();
+        let row = r#""n":2,"last":61,"kwh":2.0"#;
+        follower.await_text(row);
+        await_output(&broker, "consume u", row);
+        write_stamped(30..31);
+        await_output(&broker, "route list", "it lies before the start");
+        assert_eq!(run(&broker, "consume u").success().lines().count(), 1);
+    }
 }
 
 #[test]

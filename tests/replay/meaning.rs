@@ -213,7 +213,8 @@ fn a_question_gets_little_more_from_the_broker_than_its_answer() {
 
 #[test]
 fn the_series_of_influx_are_counters_of_their_own() {
-    let broker = with_lines(1, "k:e,m=a kwh=100 1798400000\nk:e,m=b kwh=5000 1798400001\nk:e,m=a kwh=101 1798400002\n");
+    let broker =
+        with_lines(1, "k:e,m=a,h=1 kwh=100 1798400000\nk:e,m=b kwh=5000 1798400001\nk:e,h=1,m=a kwh=101 1798400002\n");
     run(&broker, "topic config set t tidemark.payload=influx").success();
     assert_eq!(run(&broker, r#"consume t --select "INCREASE(value.fields.kwh) AS kwh""#).json()["kwh"], 1.0);
 }
@@ -228,6 +229,7 @@ fn it_says_where_the_devices_time_is_doubtful_or_does_not_count() {
         ("export t* --from 2025-10-01 --to 2025-11-01", "topic t2 names no device's time"),
         ("route add r --from t* --to u", "differ in their tidemark.payload settings"),
         ("route add s --from t --to u --window 1d", "deletes the rows of windows that are older"),
+        ("route add own --from t2 --to w --window 1d --time value.at", "deletes the rows of windows that are older"),
         ("consume t --group g --from 2026-01-01 --max 1", "starts by the timestamps"),
         ("topic config set t cleanup.policy=compact", "a backlog replaces a newer reading"),
         ("topic create v -c cleanup.policy=compact -c tidemark.payload=senml", "a backlog replaces a newer reading"),

@@ -1,5 +1,7 @@
 //! A route reads all topics of a pattern, also those that come later.
 
+use std::ops::Range;
+
 use harness::{Broker, topics::delete_below, until};
 use serde_json::json;
 
@@ -9,7 +11,7 @@ use super::{
 };
 use crate::{edge::sites, mqtt::setup::power_cut, program};
 
-fn await_copies(broker: &Broker, expected: impl Iterator<Item = u64> + Clone) {
+fn await_copies(broker: &Broker, expected: &Range<u64>) {
     until("each record is copied once", || {
         numbers(&objects(run(broker, "consume u --read-committed").success())).into_iter().eq(expected.clone())
     });
@@ -25,12 +27,12 @@ fn each_record_of_each_topic_is_copied_once() {
     write(&broker, "a.sensors", &readings(5..10));
     run(&broker, "topic create b.sensors -p 2").success();
     write(&broker, "b.sensors", &readings(10..15));
-    await_copies(&broker, 5..15);
+    await_copies(&broker, &(5..15));
     run(&broker, "topic alter a.sensors -p 3").success();
     run(&broker, "topic delete b.sensors").success();
     write(&broker, "a.sensors", &readings(15..20));
     write(&broker, "b.sensors", &readings(20..25));
-    await_copies(&broker, 5..25);
+    await_copies(&broker, &(5..25));
     let first = objects(run(&broker, "consume u -n 1 --json").success());
     assert_eq!(column(&first, "headers"), json!([[{"name": "source-topic", "value": "a.sensors"}]]));
     until("the route has no lag", || run(&broker, "route list --json").json()["lag"] == 0);
@@ -71,7 +73,7 @@ fn what_one_site_has_deleted_holds_back_no_row_of_another() {
     write(&broker, "cut.sensors", &minutes("late", 0..3));
     write(&broker, "whole.sensors", &minutes("late", 0..5));
     sites::await_output(&broker, "consume u --read-committed", r#""topic":"whole.sensors","count":65"#);
-    sites::await_output(&broker, "route list", "3 records came too late for a window of which the source");
+    sites::await_output(&broker, "route list", "3 records came too late for a window that is before");
     sites::await_output(&broker, "route list", "with `--group-by topic`");
     assert_eq!(run(&broker, "consume u --read-committed").out.matches("cut.sensors").count(), 2);
 }

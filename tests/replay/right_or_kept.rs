@@ -50,6 +50,16 @@ fn each_reading_of_a_metric_has_its_own_time_or_is_kept() {
     assert_eq!([column(&rows, "t"), column(&rows, "h")], [json!([30, 1, 2]), json!([null, 40, null])]);
     let day = r#"consume t --from 2026-12-26 --to 2026-12-27 --window 1d --select "MAX(METRIC('t')) AS t""#;
     assert_eq!(run(&broker, day).json(), json!({"window_start": "2026-12-26T00:00:00.000Z", "t": 30}));
+    assert_eq!(
+        run(&broker, r#"consume t --window 1y --time timestamp --select "SUM(METRIC('t')) AS t""#).json()["t"],
+        33
+    );
+
+    write(&broker, "t", "k:[{\"bt\":1798761600,\"n\":\"t\",\"t\":-0.3,\"v\":7},{\"n\":\"h\",\"t\":0.3,\"v\":8}]\n");
+    assert_eq!(
+        run(&broker, r#"consume t --from 2026-12-31 --to 2027-01-01 --select "METRIC('t') AS t""#).json()["t"],
+        7
+    );
 }
 
 #[test]

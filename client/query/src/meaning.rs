@@ -20,6 +20,7 @@ use crate::{
 pub(crate) struct Meaning {
     pub payload: Option<Payload>,
     pub expects_json: bool,
+    pub has_format_of_topic: bool,
     /// The expression for the time.
     pub time: Option<(String, ClockId)>,
 }
@@ -42,13 +43,14 @@ impl Meaning {
             message.clone_into(&mut settings.proto_message);
         }
         let payload = Payload::parse(&settings).map_err(|(clause, cause)| clauses.mistake(clause, cause))?;
+        let has_format_of_topic = settings.format == topic.format;
         let time = match settings.time.as_str() {
             _ if clauses.prefers_timestamp() || settings.time.eq_ignore_ascii_case("timestamp") => None,
-            "" => payload.as_ref().and_then(Payload::own_time).filter(|_| settings.format == topic.format),
+            "" => payload.as_ref().and_then(Payload::own_time).filter(|_| has_format_of_topic),
             text => Some(text),
         };
         let time = time.map(|text| (text.to_owned(), settings.clock()));
-        Ok(Self { payload, expects_json: settings.format == "json", time })
+        Ok(Self { payload, expects_json: settings.format == "json", has_format_of_topic, time })
     }
 }
 
@@ -114,6 +116,22 @@ impl Query {
         self.summary.as_ref().is_some_and(|plan| plan.has_counters())
     }
 
+    /// Returns how far before a range the reading is looked for from which a counter's increase counts.
+    pub fn counter_reach_ms(&self) -> i64 {
+        const REACH_MS: i64 = 35 * 86_400_000;
+        REACH_MS.max(2 * self.window().unwrap_or_default().as_millis() as i64)
+    }
+
+    /// Returns where a follower must begin to read so that it has those readings.
+    pub fn with_lead_in(&self, from: &Bound) -> Bound {
+        match from {
+            Bound::Timestamp(ms) if self.has_counters() && !self.has_own_window_time() => {
+                Bound::Timestamp(ms.saturating_sub(self.counter_reach_ms()).max(0).min(*ms))
+            }
+            other => other.clone(),
+        }
+    }
+
     /// Whether a summary chooses its windows by another time than its ranges have.
     pub fn has_own_window_time(&self) -> bool {
         self.summary.as_ref().is_some_and(|plan| plan.time.is_some())
@@ -134,11 +152,11 @@ impl Query {
         self.each().any(|own| matches!(own.payload, Some(Payload::Influx)) || own.splits_moments())
     }
 
-    /// Whether `METRIC` looks into messages whose readings have their own times.
+    /// Whether `METRIC` looks into messages whose readings have their own times. `--payload` alone does not split them.
     pub(crate) fn splits_moments(&self) -> bool {
-        let has_list = |payload: &&Payload| matches!(payload, Payload::SenMl | Payload::Sparkplug);
-        let own_time = self.payload.as_ref().filter(has_list).and_then(Payload::own_time);
-        self.names.has_metric && self.clock.as_ref().is_some_and(|clock| Some(clock.text.as_str()) == own_time)
+        self.names.has_metric
+            && self.has_format_of_topic
+            && matches!(self.payload, Some(Payload::SenMl | Payload::Sparkplug))
     }
 
     /// Returns a sentence if only some of the topics name a time.

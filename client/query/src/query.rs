@@ -30,6 +30,7 @@ pub struct Query {
     pub(crate) summary: Option<Plan>,
     pub(crate) payload: Option<Payload>,
     pub(crate) expects_json: bool,
+    pub(crate) has_format_of_topic: bool,
     pub(crate) clock: Option<Clock>,
     /// The same query for topics whose settings differ.
     pub(crate) others: BTreeMap<String, Arc<Self>>,
@@ -100,10 +101,22 @@ impl Query {
                 .mistake("select", "with UNNEST, a * would repeat the whole array in each row; name the columns"));
         }
         let condition = clauses.get("where").map(|text| Parser::condition(text, &mut names)).transpose()?;
-        let Meaning { payload, expects_json, time } = Meaning::of(&clauses, settings)?;
+        let Meaning { payload, expects_json, has_format_of_topic, time } = Meaning::of(&clauses, settings)?;
         let clock = time.map(|(text, id)| Clock::parse(&text, id, &mut names, row_arrays)).transpose()?;
         let others = BTreeMap::new();
-        Ok(Self { clauses, condition, columns, names, has_many_rows, summary, payload, expects_json, clock, others })
+        Ok(Self {
+            clauses,
+            condition,
+            columns,
+            names,
+            has_many_rows,
+            summary,
+            payload,
+            expects_json,
+            has_format_of_topic,
+            clock,
+            others,
+        })
     }
 
     /// Checks that the query gives rows before its source ends, as a route needs it.

@@ -47,7 +47,7 @@ impl ShortNumber {
     /// Returns the time for the seconds or milliseconds since 1970 from the year 2001 to 2286.
     #[inline]
     pub fn recent_time_ms(self) -> Option<i64> {
-        match Some(self.double as i64).filter(|_| self.is_integer)? {
+        match self.is_integer.then_some(self.double as i64)? {
             seconds @ 1_000_000_000..10_000_000_000 => Some(seconds * 1000),
             ms @ 1_000_000_000_000..10_000_000_000_000 => Some(ms),
             _ => None,

@@ -100,10 +100,16 @@ impl Tally {
             .collect()
     }
 
-    /// Returns the records in which a number in quotes was taken for a number.
+    /// Returns the records whose values are doubtful, with the causes.
     #[doc(hidden)]
-    pub fn unquoted(&self) -> &Count {
-        &self.remarks[Remark::Unquoted as usize]
+    pub fn doubtful(&self) -> [(&Count, &'static str); 4] {
+        [
+            (Remark::Untimed, ": it lacks the time that its topic names"),
+            (Remark::Unquoted, ": it has a number in quotes"),
+            (Remark::Repeated, ": it has several readings of a metric"),
+            (Remark::Ambiguous, ": its local time occurs twice"),
+        ]
+        .map(|(remark, cause)| (&self.remarks[remark as usize], cause))
     }
 
     /// Returns the records whose payloads lack the time that their topic names.

@@ -60,7 +60,6 @@ pub struct ExportConfig {
     /// The memory for the rows of a summary. One that needs more takes several passes. Default 16 MiB.
     pub summary_bytes_max: usize,
     /// Like `allows_missed`, but an incremental export still waits for schemas.
-    #[doc(hidden)]
     pub passes_missed: bool,
 }
 

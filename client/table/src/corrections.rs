@@ -47,11 +47,12 @@ struct Round {
     /// The end of the times that are being read, and how far the next search for the readings of counters goes beyond it.
     reached_ms: i64,
     step_ms: i64,
+    lost: Option<(i64, u64)>,
     summaries: Option<(Summaries, Report)>,
 }
 
 impl Corrected {
-    /// `range` and `schemas` are those of the follower.
+    /// `range` and `schemas` are those of the follower, which may begin to read earlier.
     pub fn new(
         client: Client,
         mut follower: Follower,
@@ -65,10 +66,14 @@ impl Corrected {
             query if query.payload_time().is_some() => tidemark_query::times_between(range),
             query => range.timestamps().filter(|_| !query.has_own_window_time()),
         };
-        let times = times.unwrap_or(i64::MIN..i64::MAX);
-        if config.query.corrects() && !config.query.has_own_window_time() {
-            // A row for an earlier window would have only its late records.
-            follower.skip_before(times.start);
+        let mut times = times.unwrap_or(i64::MIN..i64::MAX);
+        if let Bound::Timestamp(start_ms) = range.from
+            && (config.query.corrects() || config.query.has_counters())
+            && !config.query.has_own_window_time()
+        {
+            // A row for an earlier window would have only a part of its records.
+            follower.skip_before(start_ms);
+            times.start = start_ms;
         }
         Self {
             follower,
@@ -140,6 +145,7 @@ impl Corrected {
             unread: spans,
             reached_ms: 0,
             step_ms: 0,
+            lost: None,
             summaries: None,
         }))
     }
@@ -175,7 +181,7 @@ impl Corrected {
     ) -> Result<Option<Box<Round>>, ExportError> {
         let Some((summaries, report)) = &mut round.summaries else {
             let Some(span) = round.unread.pop() else {
-                self.follower.finish_corrections(round.end_ms);
+                self.follower.finish_corrections(round.end_ms, round.lost);
                 self.not_before = Instant::now() + (PAUSE_FACTOR * round.begun.elapsed()).min(PAUSE_MAX);
                 return Ok(None);
             };
@@ -198,7 +204,12 @@ impl Corrected {
                 row.headers.push(Header { name: CORRECTED.into(), value: Some("true".into()) });
                 events.push(Event::Record(-1, row));
             }
-            SummaryStep::End => round.summaries = self.look_further(&mut round),
+            SummaryStep::End => {
+                if let Some((first_ms, records)) = summaries.lost.take() {
+                    round.lost.get_or_insert((first_ms, 0)).1 += records;
+                }
+                round.summaries = self.look_further(&mut round);
+            }
         }
         Ok(Some(round))
     }

@@ -2,17 +2,16 @@
 //! It goes back in growing steps, until each counter has a reading.
 
 use tidemark_client::{Bound, Client, TopicReaderConfig};
-use tidemark_query::{Groups, RecordFilter};
+use tidemark_query::RecordFilter;
 
 use crate::{
     ExportConfig, ExportError, Part, TableRange,
     scan::{Found, Scan},
+    summary_pass::Rows,
 };
 
 const FIRST_STEP_MS: i64 = 3_600_000;
 const GROWTH: i64 = 6;
-/// The search ends this far before the range, or two windows if that is more.
-const REACH_MS: i64 = 35 * 86_400_000;
 
 pub(crate) struct Earlier {
     filter: RecordFilter,
@@ -29,8 +28,7 @@ impl Earlier {
     /// Returns `None` unless the summary has counters, and its range begins at a time.
     pub fn new(client: &Client, config: &ExportConfig, range: &TableRange) -> Option<Box<Self>> {
         let (Bound::Timestamp(from_ms), true) = (&range.bounds.from, config.query.has_counters()) else { return None };
-        let reach_ms = REACH_MS.max(2 * config.query.window().unwrap_or_default().as_millis() as i64);
-        let limit_ms = from_ms.saturating_sub(reach_ms);
+        let limit_ms = from_ms.saturating_sub(config.query.counter_reach_ms());
         let filter = config.filter(client);
         Some(Box::new(Self {
             filter,
@@ -42,15 +40,15 @@ impl Earlier {
         }))
     }
 
-    /// Returns false when the search has ended.
+    /// Returns false when the search has ended. For the rows of a correction, it goes back as far as their counters do.
     pub async fn step(
         &mut self,
         client: &Client,
         config: &ExportConfig,
         of: &TableRange,
-        groups: &mut Groups,
+        rows: &mut Rows,
     ) -> Result<bool, ExportError> {
-        let Some(range) = &mut self.range else { return self.go_back(client, config, of, groups).await };
+        let Some(range) = &mut self.range else { return self.go_back(client, config, of, rows).await };
         let Some((part, scan)) = &mut self.scan else {
             match range.parts.pop() {
                 Some(part) if part.offsets() == 0 => {}
@@ -62,7 +60,7 @@ impl Earlier {
         match scan.next(client, (config, range, part), None).await? {
             Some(Found::Record(record)) => {
                 self.filter
-                    .summarize(&part.topic, part.partition, record, |reading| groups.add_earlier(&reading))
+                    .summarize(&part.topic, part.partition, record, |reading| rows.groups.add_earlier(&reading))
                     .await?;
             }
             // A counter goes on while its readings are lost.
@@ -77,12 +75,14 @@ impl Earlier {
         client: &Client,
         config: &ExportConfig,
         of: &TableRange,
-        groups: &mut Groups,
+        rows: &mut Rows,
     ) -> Result<bool, ExportError> {
-        if self.searched_ms <= self.limit_ms || !groups.seek_earlier() {
+        let only = rows.only.as_ref().map(|(only, _)| &**only);
+        let limit_ms = if only.is_some() { self.limit_ms.min(0) } else { self.limit_ms };
+        if self.searched_ms <= limit_ms || !rows.groups.seek_earlier(only, self.searched_ms) {
             return Ok(false);
         }
-        let from_ms = self.searched_ms.saturating_sub(self.step_ms).max(self.limit_ms);
+        let from_ms = self.searched_ms.saturating_sub(self.step_ms).max(limit_ms);
         let bounds = TopicReaderConfig {
             from: Bound::Timestamp(from_ms),
             to: Bound::Timestamp(self.searched_ms),

@@ -44,6 +44,7 @@ impl From<ClientError> for ExportError {
     }
 }
 
+#[doc(hidden)]
 impl From<FollowError> for ExportError {
     fn from(error: FollowError) -> Self {
         match error {
@@ -76,7 +77,6 @@ pub struct Report {
     /// The offsets of all such reports.
     pub missed_offsets: u64,
     /// The first sentences about anything else.
-    #[doc(hidden)]
     pub remarks: Vec<String>,
 }
 
@@ -107,11 +107,7 @@ impl Report {
     /// Returns the error of a strict export.
     pub(crate) fn require_fit(&self) -> Result<(), ExportError> {
         let explained = [&self.undecoded, &self.partly_decoded, &self.misfits].into_iter().chain(self.tally.failures());
-        let others = [
-            (self.tally.untimed(), ": it lacks the time that its topic names"),
-            (self.tally.unquoted(), ": it has a number in quotes"),
-        ];
-        let mut counts = explained.map(|count| (count, "")).chain(others);
+        let mut counts = explained.map(|count| (count, "")).chain(self.tally.doubtful());
         counts
             .find(|(count, _)| count.records > 0)
             .map_or(Ok(()), |(count, cause)| Err(ExportError::Misfit(count.first.clone() + cause)))

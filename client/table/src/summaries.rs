@@ -48,6 +48,8 @@ pub struct Summaries {
     earlier: Option<Box<Earlier>>,
     /// The counters whose last reading is in a corrected row, so that the row of their next one is wanted too.
     unsettled: BTreeSet<u64>,
+    /// The first row to correct whose counter has lost the reading before it, and the late records of all such rows.
+    pub(crate) lost: Option<(i64, u64)>,
     offsets_read: u64,
 }
 
@@ -68,6 +70,7 @@ impl Summaries {
             scan: None,
             earlier: Earlier::new(&client, &config, &range),
             unsettled: BTreeSet::new(),
+            lost: None,
             offsets_read: 0,
             client,
             config,
@@ -93,13 +96,15 @@ impl Summaries {
 
     fn wants_first_row(&mut self) -> bool {
         let Some(((only, _), key)) = self.rows.only.as_ref().zip(self.rows.groups.first_key()) else { return true };
+        let counters = Vec::from_iter(self.rows.groups.first_counters(only));
+        let follows_correction = counters.iter().filter(|(id, _)| self.unsettled.remove(id)).count() > 0;
         let is_outdated = only.contains(key);
-        let mut is_wanted = is_outdated;
-        for id in self.rows.groups.first_counters() {
-            is_wanted |= self.unsettled.remove(&id);
-            self.unsettled.extend(is_outdated.then_some(id));
+        if (is_outdated || follows_correction) && counters.iter().any(|(_, is_doubtful)| *is_doubtful) {
+            self.lost.get_or_insert((key.start_ms, 0)).1 += only.records_of(key);
+            return false;
         }
-        is_wanted
+        self.unsettled.extend(counters.iter().map(|(id, _)| *id).filter(|_| is_outdated));
+        is_outdated || follows_correction
     }
 
     /// Returns how many offsets the first pass has read.
@@ -133,7 +138,7 @@ impl Summaries {
             let scan = Scan::open(&self.client, &self.config, &self.range, &part).await?;
             self.scan = Some((id.0, part, scan));
         } else if let Some(earlier) = &mut self.earlier {
-            if !Box::pin(earlier.step(&self.client, &self.config, &self.range, &mut self.rows.groups)).await? {
+            if !Box::pin(earlier.step(&self.client, &self.config, &self.range, &mut self.rows)).await? {
                 self.earlier = None;
             }
         } else if self.rows.groups.first_key().is_some() {

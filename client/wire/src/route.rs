@@ -106,7 +106,6 @@ fields! {
         /// The records that were left out, because the memory for open windows was full.
         records_without_room: i64 [since 1],
         /// The topics that a pattern matches.
-        #[doc(hidden)]
         topics: Vec<RouteTopic> [since 2],
     }
 

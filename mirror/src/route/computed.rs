@@ -47,6 +47,7 @@ impl From<FollowError> for FlowError {
     }
 }
 
+#[doc(hidden)]
 impl From<ExportError> for FlowError {
     fn from(error: ExportError) -> Self {
         Self::Conflict(format!("source: {error}"))

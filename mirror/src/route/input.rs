@@ -81,7 +81,11 @@ impl Input {
         };
         let range = TopicReaderConfig { from, isolation: Isolation::ReadCommitted, ..TopicReaderConfig::default() };
         let cursors = self.cursors(route, reader, checkpoint, &filter).await?;
-        filter.select_times(tidemark_query::times_between(&range));
+        // The follower itself skips and counts what lies before the start of such a summary.
+        if !self.filter.query.corrects() && !self.filter.query.has_counters() || self.filter.query.has_own_window_time()
+        {
+            filter.select_times(tidemark_query::times_between(&range));
+        }
         let follower = match cursors.first().filter(|_| !is_pattern(&route.source)) {
             Some((topic, cursor)) => {
                 let config = TopicReaderConfig {
@@ -109,7 +113,7 @@ impl Input {
         filter: &RecordFilter,
     ) -> Result<Vec<(String, Cursor)>, FlowError> {
         let new = self.sources.topics.iter().filter(|(name, _)| !checkpoint.cursors.contains_key(name.as_str()));
-        let first = match &self.start {
+        let first = match &self.filter.query.with_lead_in(&self.start) {
             _ if !is_pattern(&route.source) => BTreeMap::from([(
                 route.source.clone(),
                 (0..).zip(route.starts.iter().copied().map(Position::at)).collect(),

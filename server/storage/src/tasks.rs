@@ -63,7 +63,7 @@ pub enum TaskKind {
     /// Loads a partition's table of idempotency keys, or updates it after one append.
     Dedup,
     /// Indexes the keys or the times of one partition's new records.
-    Index,
+    KeyIndex,
     /// Schedules the work on the store, or does that of one partition.
     Tiering,
     /// Downloads a part of a slice.

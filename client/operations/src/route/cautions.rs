@@ -24,7 +24,7 @@ pub async fn cautions(client: &Client, route: &NewRoute, query: &Query) -> Resul
         ));
     }
     if query.window().is_some()
-        && has_device_time(client, &sources, query).await?
+        && (query.has_own_window_time() || has_device_time(client, &sources, query).await?)
         && let Ok(Some(ms)) = client.retention_ms(target, 0).await
         && settings_of(client, target).await?.get(TIMESTAMP_TYPE).is_none_or(|kind| kind != "LogAppendTime")
     {

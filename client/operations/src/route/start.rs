@@ -45,12 +45,15 @@ pub async fn set_start(client: &Client, route: &mut NewRoute, query: &Query, fro
     }
     let query = Arc::new(query.clone()).for_topics(client, std::slice::from_ref(&route.source)).await?;
     // Late records follow the first offsets, and would give rows with a part of an earlier window.
-    if matches!(from, Bound::Timestamp(_)) && query.is_summary() && (query.corrects() || query.payload_time().is_some())
+    if matches!(from, Bound::Timestamp(_))
+        && query.is_summary()
+        && (query.corrects() || query.has_counters() || query.payload_time().is_some())
     {
         route.options.extend(text.map(|text| (START.to_owned(), text)));
     }
     let schemas = route.schemas_topic.as_ref().and_then(|name| SchemaSource::topic(client.clone(), name, "*").ok());
     let filter = RecordFilter::new(query.clone(), Decoder::for_query(&query, client, schemas));
+    let from = query.with_lead_in(&from);
     let config = TopicReaderConfig { from, isolation: Isolation::ReadCommitted, ..TopicReaderConfig::default() };
     let from = filter.seek(client, &route.source, &config).await.map_err(|error| match error {
         FollowError::Read(error) => error.into(),

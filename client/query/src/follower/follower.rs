@@ -112,7 +112,13 @@ impl Follower {
                     }
                     events.push(Event::Missed(missed));
                 }
-                Read::Nothing => self.has_caught_up |= self.source.is_caught_up(),
+                Read::Nothing if self.source.is_caught_up() => {
+                    self.has_caught_up = true;
+                    // The history of a pattern has no end, because topics join it.
+                    let has_start = self.from_ms > i64::MIN && matches!(self.source, Source::One(_));
+                    self.windows.iter_mut().for_each(|windows| windows.stored.has_read_history = has_start);
+                }
+                Read::Nothing => {}
                 Read::End => {
                     self.windows.iter_mut().for_each(Windows::close_all);
                     goes_on = false;
@@ -201,6 +207,8 @@ impl Follower {
                 time_ms.get_or_insert(reading.time_ms);
                 if reading.time_ms >= self.from_ms {
                     windows.add(reading, now);
+                } else {
+                    windows.add_before_start(&reading);
                 }
             });
             summarized.await?;
@@ -263,8 +271,12 @@ impl Follower {
         self.windows.as_mut().map(|windows| windows.corrections(starts, now)).unwrap_or_default()
     }
 
-    pub fn finish_corrections(&mut self, end_ms: i64) {
+    /// `lost` has the first window whose row could not be computed, and the late records of all those.
+    pub fn finish_corrections(&mut self, end_ms: i64, lost: Option<(i64, u64)>) {
         let now = self.now();
-        self.windows.iter_mut().for_each(|windows| windows.finish_corrections(end_ms, now));
+        if let Some(windows) = &mut self.windows {
+            windows.count_lost(lost);
+            windows.finish_corrections(end_ms, now);
+        }
     }
 }

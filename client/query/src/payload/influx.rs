@@ -5,6 +5,8 @@
 //! {"measurement":"oven","tags":{"hall":"north"},"fields":{"t":221.5,"cycles":12,"open":false},"time":"2026-12-27T19:33:20.000Z"}
 //! ```
 
+use std::collections::BTreeMap;
+
 use super::values::{self, Decoded};
 use crate::{json, time::Unit};
 
@@ -42,12 +44,15 @@ impl Line<'_> {
         let measurement = self.name(", ").filter(|name| !name.starts_with('#'))?;
         out.json.push(b'{');
         out.name("measurement").ok()?.write(&measurement).ok()?;
-        out.json.extend(br#","tags":{"#);
+        // The order of the tags does not tell series apart.
+        let mut tags = BTreeMap::new();
         while self.take(',') {
-            self.write_name(out)?;
-            out.write(&self.name(", ")?).ok()?;
+            let name = self.name(",= ").filter(|_| self.take('='))?;
+            tags.insert(name, self.name(", ")?);
         }
-        out.json.extend(br#"},"fields":{"#);
+        out.json.push(b',');
+        out.name("tags").ok()?.write(&tags).ok()?;
+        out.json.extend(br#","fields":{"#);
         self.0 = self.0.strip_prefix(' ')?.trim_start_matches(' ');
         loop {
             self.write_name(out)?;

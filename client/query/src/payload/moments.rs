@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 use super::values::{Decoded, JSON_BYTES_MAX};
 use crate::{Value, json};
 
-/// A device stamps the readings of one moment one after the other, so those within this time stay together.
+/// A device stamps the readings of one moment one after the other, so those within this time stay together. A window may end
+/// with each minute, so no moment reaches across that.
 const MOMENT_NS: i128 = 1_000_000_000;
+const MINUTE_NS: i128 = 60 * MOMENT_NS;
 
 /// Leaves a message with one moment as it is, and one whose lines would be too large.
 pub(super) fn split(decoded: &mut Decoded) {
@@ -31,7 +33,9 @@ fn lines_of(message: &str) -> Option<String> {
     let mut start = None;
     for (time, entry) in entries {
         let name = json::member(entry, name_label);
-        let is_later = time.zip(start).is_some_and(|(time, start)| time - start >= MOMENT_NS);
+        let is_later = time.zip(start).is_some_and(|(time, start): (i128, i128)| {
+            time - start >= MOMENT_NS || time / MINUTE_NS != start / MINUTE_NS
+        });
         if moments.is_empty() || is_later || name.is_some_and(|name| names.contains(name)) {
             moments.push(Vec::new());
             names.clear();

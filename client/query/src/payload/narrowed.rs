@@ -1,10 +1,10 @@
-//! Finds the integers in a message that are too large for their fields. Protobuf drops their high bits without a word, which
-//! happens when a device's firmware has widened a type.
+//! Finds what the decoding of a message drops without a word: the high bits of an integer whose type a device's firmware has
+//! widened, and unknown fields in the entries of a map.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{Kind, MessageDescriptor};
 
-/// Returns a sentence about the first such integer. The data must have been decoded as this message, which bounds its depth.
+/// Returns a sentence about the first of these. The data must have been decoded as this message, which bounds its depth.
 pub(super) fn find(message: &MessageDescriptor, mut data: &[u8]) -> Option<String> {
     while !data.is_empty() {
         let (number, wire_type) = decode_key(&mut data).ok()?;
@@ -18,7 +18,9 @@ pub(super) fn find(message: &MessageDescriptor, mut data: &[u8]) -> Option<Strin
             WireType::ThirtyTwoBit => data.split_off(..4)?,
             WireType::StartGroup | WireType::EndGroup => return None,
         };
-        let Some(field) = message.get_field(number) else { continue };
+        let Some(field) = message.get_field(number) else {
+            return Some(format!("the message {} has no field {number}", message.name()));
+        };
         let range = match field.kind() {
             Kind::Int32 | Kind::Enum(_) => i64::from(i32::MIN)..=i64::from(i32::MAX),
             Kind::Uint32 | Kind::Sint32 => 0..=i64::from(u32::MAX),

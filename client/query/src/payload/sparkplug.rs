@@ -138,7 +138,7 @@ impl Metrics<'_> {
         let path = path_of(self.parent, name.unwrap_or_default())?;
         let datatype = metric.datatype.filter(|number| *number != 0).or_else(|| self.birth?.type_of(&path));
         // Only its type tells whether an integer has a sign.
-        let bits = long.or(int.map(u64::from)).filter(|_| datatype.is_none());
+        let bits = long.or(int).filter(|_| datatype.is_none());
         if name.is_none() || bits.is_some() {
             let metric = name.map_or_else(|| format!("the alias {}", alias.unwrap_or(0)), |name| format!("{name:?}"));
             out.lack.get_or_insert_with(|| format!("no birth message in the topic defines {metric}"));
@@ -212,7 +212,7 @@ fn write_array(out: &mut Decoded, bytes: &[u8], of: u32) -> Result<(), String> {
 }
 
 fn scalar(Scalar { int, long, float, double, boolean, text }: Scalar, datatype: Option<u32>) -> Value {
-    let number = long.or(int.map(u64::from)).map(|bits| integer(bits, datatype));
+    let number = long.or(int).map(|bits| integer(bits, datatype));
     number
         .or(float.map(values::float))
         .or(double.map(values::double))
@@ -220,12 +220,18 @@ fn scalar(Scalar { int, long, float, double, boolean, text }: Scalar, datatype: 
         .unwrap_or_else(|| text.into())
 }
 
+/// Senders extend the sign to 32 or to 64 bits, or not at all. A number that is too large for its type stays as it was sent.
 fn integer(bits: u64, datatype: Option<u32>) -> Value {
+    let signed = |width: u32| {
+        let number = (bits << (64 - width)).cast_signed() >> (64 - width);
+        let fits = bits >> width == 0 || bits == number.cast_unsigned() || bits == u64::from(number as u32);
+        if fits { number } else { bits.cast_signed() }.into()
+    };
     match datatype {
-        Some(INT8) => (bits as i8).into(),
-        Some(INT16) => (bits as i16).into(),
-        Some(INT32) => (bits as i32).into(),
-        Some(INT64) => (bits as i64).into(),
+        Some(INT8) => signed(8),
+        Some(INT16) => signed(16),
+        Some(INT32) => signed(32),
+        Some(INT64) => bits.cast_signed().into(),
         Some(DATE_TIME) => time(bits),
         _ => bits.into(),
     }
@@ -233,4 +239,17 @@ fn integer(bits: u64, datatype: Option<u32>) -> Value {
 
 fn time(ms: u64) -> Value {
     values::time(i128::from(ms as i64) * 1_000_000).unwrap_or(ms.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_integer_gets_its_sign_and_loses_no_bit() {
+        for bits in [0xee, 0xffff_ffee, 0xffff_ffff_ffff_ffee] {
+            assert_eq!(integer(bits, Some(INT8)), -18);
+        }
+        assert_eq!([integer(300, Some(INT8)), integer((1 << 32) + 5, Some(INT32))], [300, (1_i64 << 32) + 5]);
+    }
 }

@@ -33,8 +33,8 @@ pub(super) struct Metric {
     pub is_null: Option<bool>,
     #[prost(bytes = "bytes", optional, tag = "9")]
     pub properties: Option<Bytes>,
-    #[prost(uint32, optional, tag = "10")]
-    pub int: Option<u32>,
+    #[prost(uint64, optional, tag = "10")]
+    pub int: Option<u64>,
     #[prost(uint64, optional, tag = "11")]
     pub long: Option<u64>,
     #[prost(float, optional, tag = "12")]
@@ -79,8 +79,8 @@ pub(super) struct List {
 /// A cell of a data set. Metrics and properties have the same choices under other numbers.
 #[derive(Message)]
 pub(super) struct Scalar {
-    #[prost(uint32, optional, tag = "1")]
-    pub int: Option<u32>,
+    #[prost(uint64, optional, tag = "1")]
+    pub int: Option<u64>,
     #[prost(uint64, optional, tag = "2")]
     pub long: Option<u64>,
     #[prost(float, optional, tag = "3")]
@@ -105,8 +105,8 @@ pub(super) struct Properties {
 pub(super) struct Property {
     #[prost(uint32, optional, tag = "1")]
     pub datatype: Option<u32>,
-    #[prost(uint32, optional, tag = "3")]
-    pub int: Option<u32>,
+    #[prost(uint64, optional, tag = "3")]
+    pub int: Option<u64>,
     #[prost(uint64, optional, tag = "4")]
     pub long: Option<u64>,
     #[prost(float, optional, tag = "5")]

@@ -219,8 +219,8 @@ impl Aggregate {
         if let Self::Counters(counters) = self { Some(counters) } else { None }
     }
 
-    pub fn counter_ids(&self) -> impl Iterator<Item = CounterId> {
-        (if let Self::Counters(counters) = self { Some(counters.ids()) } else { None }).into_iter().flatten()
+    pub fn first_readings(&self) -> impl Iterator<Item = (CounterId, i64)> {
+        (if let Self::Counters(counters) = self { Some(counters.firsts()) } else { None }).into_iter().flatten()
     }
 
     pub fn result(&self, function: Function, last: &mut LastReadings) -> Value<'_> {

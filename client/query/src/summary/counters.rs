@@ -46,8 +46,9 @@ impl Counters {
         is_exact
     }
 
-    pub fn ids(&self) -> impl Iterator<Item = CounterId> {
-        self.all.keys().copied()
+    /// Returns each counter with the time of its first reading.
+    pub fn firsts(&self) -> impl Iterator<Item = (CounterId, i64)> {
+        self.all.iter().filter_map(|(id, series)| Some((*id, series.points.first()?.0)))
     }
 
     pub fn bytes(&self) -> usize {
@@ -94,7 +95,10 @@ impl Series {
 /// The last reading of each counter in the finished rows. Routes store this, so its names must stay.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LastReadings {
-    points: BTreeMap<CounterId, Point>,
+    /// Each has the time of the counter's first reading too.
+    points: BTreeMap<CounterId, (Point, i64)>,
+    /// Whether a counter that seems new may have had earlier readings.
+    has_forgotten: bool,
     /// How often a counter fell.
     pub resets: u64,
     /// How often a counter's first reading had none before it.
@@ -114,8 +118,9 @@ impl LastReadings {
         let mut total = None;
         for (id, Series { points, .. }) in &row.all {
             let (Some(first), Some(last)) = (points.first(), points.last()) else { continue };
-            let before = self.points.get(id).filter(|before| before.0 <= first.0).copied();
+            let before = self.before(*id, first.0);
             self.beginnings += u64::from(before.is_none());
+            self.advance(*id, *first);
             self.advance(*id, *last);
             if before.is_none() && points.len() == 1 {
                 continue;
@@ -136,13 +141,24 @@ impl LastReadings {
         total
     }
 
+    pub fn before(&self, id: CounterId, ms: i64) -> Option<Point> {
+        self.points.get(&id).map(|(last, _)| *last).filter(|last| last.0 <= ms)
+    }
+
     /// Returns the time of the counter's last reading.
     pub fn advance(&mut self, id: CounterId, point: Point) -> i64 {
-        let known = self.points.entry(id).or_insert(point);
-        if *known < point {
-            *known = point;
+        let (last, first_ms) =
+            self.points.entry(id).or_insert((point, if self.has_forgotten { i64::MIN } else { point.0 }));
+        *first_ms = point.0.min(*first_ms);
+        if *last < point {
+            *last = point;
         }
-        known.0
+        last.0
+    }
+
+    /// Returns the time of each counter's first reading.
+    pub fn first_times(&self) -> BTreeMap<CounterId, i64> {
+        self.points.iter().map(|(id, (_, first_ms))| (*id, *first_ms)).collect()
     }
 
     /// Chooses those of these counters that have no last reading, and returns whether there are any.
@@ -158,14 +174,15 @@ impl LastReadings {
     /// Forgets the older half of the counters if they take more memory than this.
     pub fn limit(&mut self, bytes_max: usize) {
         if self.bytes() > bytes_max {
-            let mut ages: Vec<_> = self.points.iter().map(|(id, (ms, _))| (*ms, *id)).collect();
+            let mut ages: Vec<_> = self.points.iter().map(|(id, ((ms, _), _))| (*ms, *id)).collect();
             let middle = *ages.select_nth_unstable(self.points.len() / 2).1;
-            self.points.retain(|id, (ms, _)| (*ms, *id) > middle);
+            self.points.retain(|id, ((ms, _), _)| (*ms, *id) > middle);
+            self.has_forgotten = true;
         }
     }
 
     pub fn bytes(&self) -> usize {
-        self.points.len() * COUNTER_BYTES / 2
+        self.points.len() * COUNTER_BYTES * 2 / 3
     }
 }
 

@@ -1,13 +1,13 @@
 //! The unfinished rows of a summary, sorted by window and group.
 
-use std::hash::Hasher;
+use std::{collections::BTreeMap, hash::Hasher};
 
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 use tidemark_client::Record;
 
 use super::{
-    Column, Function, Plan,
+    Column, Function, Outdated, Plan,
     aggregate::{Aggregate, number_of},
     counters::{CounterId, LastReadings, Point},
     rows::Rows,
@@ -158,10 +158,12 @@ impl Groups {
         self.rows.keys().first()
     }
 
-    /// Returns whether a counter in the rows has no reading before them. [`Self::add_earlier`] then takes those.
+    /// Returns whether a counter in the rows has no reading before them. [`Self::add_earlier`] then takes those. The rows
+    /// of a correction know which counters have any before `ms`.
     #[doc(hidden)]
-    pub fn seek_earlier(&mut self) -> bool {
-        self.last.seek(self.rows.iter().flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::counter_ids)))
+    pub fn seek_earlier(&mut self, only: Option<&Outdated>, ms: i64) -> bool {
+        let all = self.rows.iter().flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::first_readings));
+        self.last.seek(all.map(|(id, _)| id).filter(|id| only.is_none_or(|only| only.has_reading_before(*id, ms))))
     }
 
     /// Takes a reading from before the range, from which a counter's increase counts.
@@ -180,10 +182,19 @@ impl Groups {
         reading.counters().map(|(id, point)| self.last.advance(id, point)).max()
     }
 
-    /// Returns what identifies the counters of the first row.
+    /// Returns what identifies each counter of the first row, and whether the reading from which it counts may be deleted.
     #[doc(hidden)]
-    pub fn first_counters(&self) -> impl Iterator<Item = u64> {
-        self.rows.iter().take(1).flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::counter_ids))
+    pub fn first_counters<'a>(&'a self, only: &'a Outdated) -> impl Iterator<Item = (u64, bool)> {
+        self.rows.iter().take(1).flat_map(move |(key, cells)| {
+            cells.iter().flat_map(Aggregate::first_readings).map(move |(id, ms)| {
+                let is_certain = self.last.before(id, ms).is_some_and(|before| only.is_complete_from(key, before.0));
+                (id, !is_certain && only.has_reading_before(id, ms))
+            })
+        })
+    }
+
+    pub(super) fn first_times(&self) -> BTreeMap<CounterId, i64> {
+        self.last.first_times()
     }
 
     /// Limits the memory for the last readings of counters, and returns it.

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, ops::Range};
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 
-use super::{GroupKey, spans::Spans};
-use crate::json;
+use super::{GroupKey, counters::CounterId, spans::Spans};
+use crate::{json, time::Calendar};
 
 /// Beyond this memory, a late record outdates all groups of its window.
 const BYTES_MAX: usize = 1 << 20;
@@ -31,6 +31,9 @@ pub struct Outdated {
     pub next_readings_until_ms: Option<i64>,
     #[serde(skip)]
     limits: Limits,
+    /// The time of the first reading of each counter.
+    #[serde(skip)]
+    first_times: BTreeMap<CounterId, i64>,
 }
 
 /// The windows of some late records.
@@ -41,7 +44,7 @@ struct Late {
     records: BTreeMap<i64, u64>,
 }
 
-/// The times before which rows cannot be computed again.
+/// The latest times that deleted records may have had.
 #[derive(Debug, Clone)]
 pub(super) struct Limits {
     pub of_all_ms: i64,
@@ -76,8 +79,27 @@ impl Outdated {
     }
 
     pub fn contains(&self, key: &GroupKey) -> bool {
-        self.of_all_groups.windows.contains(key.start_ms) && key.start_ms >= self.limits.of(&key.group)
+        self.of_all_groups.windows.contains(key.start_ms) && self.is_complete_from(key, key.start_ms)
             || self.groups.get(&key.group).is_some_and(|late| late.windows.contains(key.start_ms))
+    }
+
+    /// Whether the source has all records for a row's group from a time on.
+    pub(super) fn is_complete_from(&self, key: &GroupKey, ms: i64) -> bool {
+        ms > self.limits.of(&key.group)
+    }
+
+    pub(super) fn has_reading_before(&self, id: CounterId, ms: i64) -> bool {
+        self.first_times.get(&id).is_some_and(|first_ms| *first_ms < ms)
+    }
+
+    /// Returns a number of late records that a row has at least.
+    pub fn records_of(&self, key: &GroupKey) -> u64 {
+        let is_exact = self.counted < COUNTED_MAX;
+        self.groups
+            .get(&key.group)
+            .and_then(|late| late.records.get(&key.start_ms))
+            .filter(|_| is_exact)
+            .map_or(1, |count| *count)
     }
 
     /// Whether any window of a row's group is outdated.
@@ -113,19 +135,26 @@ impl Outdated {
         self.of_all_groups.add(window, SPANS_MAX, &mut self.counted);
     }
 
-    /// Removes the windows before the limits. Returns the first, and a number of late records that they have at least. The
+    /// Removes the windows up to the limits. Returns the first, and a number of late records that they have at least. The
     /// windows of all groups stay for the other topics, but count if a topic's limit has just passed them, up to `new_ms`.
-    pub(super) fn give_up(&mut self, limits: &Limits, new_ms: i64) -> Option<(i64, u64)> {
-        let lost = self.take_before(|group| limits.of(group), limits.of_all_ms);
-        let doubtful = self.of_all_groups.windows.0.first().map(|span| span.start).filter(|ms| *ms < new_ms);
+    pub(super) fn give_up(&mut self, limits: &Limits, new_ms: Option<i64>, calendar: &Calendar) -> Option<(i64, u64)> {
+        let end_of = |ms| if ms == i64::MIN { ms } else { calendar.end_of(ms) };
+        let lost = self.take_before(|group| end_of(limits.of(group)), end_of(limits.of_all_ms));
+        let doubtful = self.of_all_groups.windows.0.first().map(|span| span.start).filter(|ms| Some(*ms) <= new_ms);
         let records = lost.each().map(|late| late.records.values().sum::<u64>().max(late.windows.0.len() as u64));
         Some((lost.first_ms().or(doubtful)?, records.sum::<u64>() + u64::from(doubtful.is_some())))
     }
 
     /// Returns the rows of the windows before a time.
-    pub(super) fn due(&self, limits: Limits, end_ms: i64) -> Self {
+    pub(super) fn due(&self, limits: Limits, first_times: BTreeMap<CounterId, i64>, end_ms: i64) -> Self {
         let next_readings_until_ms = self.next_readings_until_ms.map(|ms| ms.min(end_ms));
-        Self { limits, next_readings_until_ms, ..self.clone().take_before(|_| end_ms, end_ms) }
+        Self {
+            limits,
+            first_times,
+            next_readings_until_ms,
+            counted: self.counted,
+            ..self.clone().take_before(|_| end_ms, end_ms)
+        }
     }
 
     /// Removes the rows that [`Self::due`] has returned.

@@ -65,6 +65,9 @@ pub(crate) struct Stored {
     outdated: Outdated,
     #[serde(default, skip_serializing_if = "Marks::is_empty")]
     marks: Marks,
+    /// Whether a follower that begins at a time has caught up once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_read_history: bool,
 }
 
 #[derive(Debug)]
@@ -204,10 +207,10 @@ impl Windows {
         [
             self.stored.late.note(match self.corrects {
                 true if self.topic_group.is_none() && self.stored.marks.has_many_topics() => {
-                    "came too late for a window of which one of the topics may have deleted records; with `--group-by topic`, \
+                    "came too late for a window that needs records that one of the topics may have deleted; with `--group-by topic`, \
                      that holds back no other topic"
                 }
-                true => "came too late for a window of which the source may have deleted records",
+                true => "came too late for a window that is before the start, or needs records that the source may have deleted",
                 false => "came too late for a window that had closed; `--late correct` writes new rows for such records",
             }),
             self.stored.without_room.note(&format!(

@@ -74,8 +74,7 @@ pub struct TopicReaderConfig {
     /// Lets a Tidemark broker leave out the records with other keys. The reader may still return them. Default none.
     pub keys: Option<Arc<WantedKeys>>,
     /// The same for times and latest values. A range of timestamps needs none. With the clock of the payloads, the
-    /// times in the bounds are theirs, and the caller selects the records.
-    #[doc(hidden)]
+    /// times in the bounds are theirs, and the caller selects the records. Default none.
     pub records: Option<WantedRecords>,
 }
 

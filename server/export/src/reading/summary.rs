@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tidemark_client::{Client, Event};
+use tidemark_client::{Client, Event, TopicReaderConfig};
 use tidemark_query::Follower;
 use tidemark_table::{Corrected, Report, Summaries, SummaryStep, TableRange};
 
@@ -40,10 +40,12 @@ impl Read {
         let Some(mut filter) = self.filter(true) else { return Ok(()) };
         let client = &self.client;
         let topic = &self.request.topic;
-        let config = filter.narrow(self.bounds(sink).await?);
+        let asked = self.bounds(sink).await?;
+        let config = filter.narrow(TopicReaderConfig { from: self.query.with_lead_in(&asked.from), ..asked.clone() });
         let compacted = if self.query.corrects() { compacted_among(client, topic).await } else { BTreeSet::new() };
         let follower = Follower::open(client.clone(), topic, config.clone(), filter).await?;
-        let mut corrected = Corrected::new(client.clone(), follower, &config, self.schemas.clone(), compacted);
+        let range = TopicReaderConfig { from: asked.from, ..config };
+        let mut corrected = Corrected::new(client.clone(), follower, &range, self.schemas.clone(), compacted);
         let (mut events, mut left, mut goes_on, mut noted) =
             (Vec::new(), self.request.max.unwrap_or(u64::MAX), true, 0);
         while goes_on && left > 0 {

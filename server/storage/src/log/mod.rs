@@ -35,7 +35,6 @@ mod error;
 mod frame;
 mod header_check;
 mod index;
-#[doc(hidden)]
 mod leader_epoch;
 #[allow(clippy::module_inception, reason = "the module is named after its main type")]
 mod log;
@@ -48,6 +47,7 @@ mod retention;
 mod scan;
 mod scrub;
 mod sealed;
+#[doc(hidden)]
 pub mod search;
 mod segment;
 mod surplus;

@@ -171,7 +171,7 @@ impl Partition {
         }
         let partition = Arc::downgrade(self);
         let clock = self.topic_clock().id();
-        tasks::spawn(TaskKind::Index, async move {
+        tasks::spawn(TaskKind::KeyIndex, async move {
             while let Some(partition) = partition.upgrade() {
                 let until = partition.indexing_ahead.0.lock()[kind as usize].filter(|until| *until > Instant::now());
                 let index = partition.index(kind).filter(|index| kind == Kind::Keys || index.clock.id() == clock);

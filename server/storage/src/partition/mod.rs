@@ -17,7 +17,6 @@
 
 mod append;
 mod batches;
-#[doc(hidden)]
 mod clock_history;
 mod cold;
 mod compaction;

@@ -1,6 +1,9 @@
 //! What a topic's settings say about its payloads, as far as the indexes need it.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    panic::RefUnwindSafe,
+    sync::{Arc, OnceLock},
+};
 
 use tidemark_wire::payload::{ClockId, OpenClock, PayloadClock, PayloadSettings};
 
@@ -13,6 +16,9 @@ pub struct TopicPayload {
     open: OpenClock,
     clock: OnceLock<Option<Arc<dyn PayloadClock>>>,
 }
+
+// A clock never changes, and programs may rely on this trait of the settings.
+impl RefUnwindSafe for TopicPayload {}
 
 impl PartialEq for TopicPayload {
     fn eq(&self, other: &Self) -> bool {

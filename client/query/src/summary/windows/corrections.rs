@@ -62,25 +62,41 @@ impl Windows {
         starts: impl Iterator<Item = (&'a str, i32, i64)>,
         now: Clocks,
     ) -> (Outdated, i64) {
-        let Stored { marks, outdated, late, .. } = &mut self.stored;
+        let Stored { marks, outdated, .. } = &mut self.stored;
         starts.for_each(|start| marks.note_start(start));
-        let end_of = |ms: Option<i64>| ms.map_or(i64::MIN, |ms| self.calendar.end_of(ms));
         let limits = match self.topic_group {
-            None => Limits { of_all_ms: end_of(marks.deleted_ms(None)), ..Limits::default() },
+            None => Limits { of_all_ms: marks.deleted_ms(None).unwrap_or(i64::MIN), ..Limits::default() },
             Some(topic_group) => Limits {
-                of_all_ms: end_of(marks.deleted_elsewhere_ms),
+                of_all_ms: marks.deleted_elsewhere_ms.unwrap_or(i64::MIN),
                 topic_group,
-                of_topics: marks.deleted.iter().map(|(topic, ms)| (topic.clone(), end_of(Some(*ms)))).collect(),
+                of_topics: marks.deleted.clone(),
             },
         };
-        if let Some((first_ms, records)) = outdated.give_up(&limits, end_of(marks.newly_deleted_ms.take())) {
-            if late.records == 0 {
-                late.first = format!("the window of {}", crate::time::format(first_ms));
-            }
-            late.records += records;
-        }
+        let lost = outdated.give_up(&limits, marks.newly_deleted_ms.take(), &self.calendar);
+        self.count_lost(lost);
         let end_ms = self.last_ended(now) + 1;
-        (self.stored.outdated.due(limits, end_ms), end_ms)
+        (self.stored.outdated.due(limits, self.stored.groups.first_times(), end_ms), end_ms)
+    }
+
+    /// Takes the first window of some late records that are in no row, and their number.
+    pub fn count_lost(&mut self, lost: Option<(i64, u64)>) {
+        let Some((first_ms, records)) = lost else { return };
+        if self.stored.late.records == 0 {
+            self.stored.late.first = format!("the window of {}", crate::time::format(first_ms));
+        }
+        self.stored.late.records += records;
+    }
+
+    /// Takes a reading from before the start. A counter goes on from it, and it is late if it arrives after the history.
+    pub fn add_before_start(&mut self, reading: &Reading<'_, '_>) {
+        if self.has_counters {
+            self.stored.groups.add_late(reading);
+            self.counters_bytes = self.stored.groups.limit_counters(self.bytes_max / 4);
+        }
+        if self.stored.has_read_history {
+            let row = reading.row;
+            self.stored.late.add((row.topic, row.partition, row.record.offset), "it lies before the start");
+        }
     }
 
     /// Notes that the outdated rows before a time have been returned.
