@@ -134,7 +134,10 @@ pub fn payload(bytes: &[u8]) {
         futures_util::FutureExt::now_or_never(Decoder::offline(&query).decode("t", 0, &mut record))
     {
         // Influx's lines stay lines.
-        let values = record.value.iter().flat_map(|json| json.split(|byte| *byte == b'\n' && text == "influx"));
+        let values = record
+            .value
+            .iter()
+            .flat_map(|json| json.split(|byte| *byte == b'\n' && text.trim().eq_ignore_ascii_case("influx")));
         values.for_each(assert_json);
     }
 }

@@ -32,6 +32,16 @@ walk(async (visit) => {
   await see(/^100 records from/);
   assert.equal(await downloaded(), 100);
 
+  own.cli('topic create meters -c tidemark.payload=json -c tidemark.payload.time=value.at');
+  const measured = (hours, state) => () => ({ value: JSON.stringify({ at: Date.now() - hours * 3_600_000, state }) });
+  write('meters', 7, measured(0.5, 'fresh'));
+  write('meters', 300, measured(30, 'backlog'));
+  await go('#/topics/meters?from=-1h');
+  await see(/^7 records from .*, by value\.at/);
+  await row('fresh');
+  assert.doesNotMatch(await page.innerText('main'), /backlog/);
+  assert.equal(await downloaded(), 7);
+
   own.cli('produce mixed', ['{"room":"K\\u00fcche","door":"OPEN"}', "it's 100% open", '100 open', '4711'].join('\n'));
   own.cli('produce mixed', Buffer.from([0, 0, 0, 42]));
   const double = Buffer.from('4035800000000000', 'hex');
