@@ -12,6 +12,11 @@ use crate::{
 
 const HOUR_MS: &str = "3600000";
 
+/// The disk writes random pages back early, so a record within one page would sometimes survive a power cut.
+fn ten_pages() -> String {
+    "x".repeat(40 << 10)
+}
+
 #[test]
 fn a_publisher_keeps_its_order_across_qos_levels_for_a_subscriber_that_falls_behind() {
     let broker = options().start();
@@ -58,9 +63,7 @@ fn a_sync_interval_bounds_what_a_power_cut_takes_and_spares_topics_that_refuse_i
 
     let broker = options().set("tidemark.sync.interval.ms", HOUR_MS).start();
     cli(&broker, "topic create orders --config write.caching=false").success();
-    // The disk writes random pages back early, so a record within one page would sometimes survive.
-    let ten_pages = "x".repeat(40 << 10);
-    ["orders", "readings"].into_iter().for_each(|topic| produce(&broker, topic, &ten_pages));
+    ["orders", "readings"].into_iter().for_each(|topic| produce(&broker, topic, &ten_pages()));
     let broker = power_cut(broker);
     assert_eq!(["orders", "readings"].map(|topic| records(&broker, topic).len()), [1, 0]);
     assert!(broker.printed().contains("the records since the last sync may be lost"));
@@ -85,13 +88,14 @@ fn a_session_and_the_core_get_the_messages_whose_offsets_a_power_cut_has_freed()
     let mut edge = edge;
     edge.terminate();
     let edge = edge.restart();
-    ["lost-1", "lost-2"].into_iter().for_each(|payload| retain(&mut client(&edge), "a", payload));
-    await_values(&core, "site.mqtt", "kept lost-1 lost-2");
+    let lost = ten_pages();
+    [&lost, "lost-2"].into_iter().for_each(|payload| retain(&mut client(&edge), "a", payload));
+    await_values(&core, "site.mqtt", &format!("kept {lost} lost-2"));
 
     let edge = power_cut(edge);
     retain(&mut client(&edge), "a", "new");
     resume(&edge, "lamp").gets("new");
     client(&edge).subscribed("a", 1).gets("new");
-    await_values(&core, "site.mqtt", "kept lost-1 lost-2 new");
+    await_values(&core, "site.mqtt", &format!("kept {lost} lost-2 new"));
     until("the core reports the difference", || cli(&core, "cluster status --check").code == Some(1));
 }
