@@ -2,7 +2,6 @@
 
 use tidemark_client::{
     Admin,
-    admin::ConfigResource,
     wire::payload::{self, PayloadSettings},
 };
 
@@ -15,8 +14,8 @@ pub(super) async fn warn(admin: &Admin, topic: &str, changed: impl IntoIterator<
     if !changed.into_iter().any(|key| [POLICY, payload::FORMAT, payload::TIME].contains(&key.as_str())) {
         return;
     }
-    let described = admin.describe_configs(&[ConfigResource::Topic(topic.to_owned())]).await.unwrap_or_default();
-    let entries = Vec::from_iter(described.into_iter().flat_map(|(_, entries)| entries.unwrap_or_default()));
+    let entries =
+        admin.describe_topic_configs(topic, &[&[POLICY], &payload::KEYS[..]].concat()).await.unwrap_or_default();
     let value = |key: &str| entries.iter().find(|entry| entry.name == key)?.value.as_deref();
     if value(POLICY).is_some_and(|policy| policy.contains("compact"))
         && let Ok(Some(_)) = tidemark_query::open_clock(&PayloadSettings::from_fn(value))

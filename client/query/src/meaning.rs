@@ -132,6 +132,11 @@ impl Query {
         }
     }
 
+    /// Whether a follower itself skips and counts the readings before its start, so that no filter may drop them.
+    pub fn handles_earlier_readings(&self) -> bool {
+        (self.corrects() || self.has_counters()) && !self.has_own_window_time()
+    }
+
     /// Whether a summary chooses its windows by another time than its ranges have.
     pub fn has_own_window_time(&self) -> bool {
         self.summary.as_ref().is_some_and(|plan| plan.time.is_some())

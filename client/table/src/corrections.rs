@@ -68,8 +68,7 @@ impl Corrected {
         };
         let mut times = times.unwrap_or(i64::MIN..i64::MAX);
         if let Bound::Timestamp(start_ms) = range.from
-            && (config.query.corrects() || config.query.has_counters())
-            && !config.query.has_own_window_time()
+            && config.query.handles_earlier_readings()
         {
             // A row for an earlier window would have only a part of its records.
             follower.skip_before(start_ms);

@@ -81,9 +81,7 @@ impl Input {
         };
         let range = TopicReaderConfig { from, isolation: Isolation::ReadCommitted, ..TopicReaderConfig::default() };
         let cursors = self.cursors(route, reader, checkpoint, &filter).await?;
-        // The follower itself skips and counts what lies before the start of such a summary.
-        if !self.filter.query.corrects() && !self.filter.query.has_counters() || self.filter.query.has_own_window_time()
-        {
+        if !self.filter.query.handles_earlier_readings() {
             filter.select_times(tidemark_query::times_between(&range));
         }
         let follower = match cursors.first().filter(|_| !is_pattern(&route.source)) {

@@ -88,7 +88,7 @@ pub(super) async fn sources(client: &Client, route: &NewRoute) -> Result<Vec<Str
         return Ok(vec![route.source.clone()]);
     }
     let names = client.admin().list_topics().await?.into_iter().map(|topic| topic.name);
-    let is_source = |name: &String| matches(&route.source, name) && !is_reserved(name) && *name != route.target;
+    let is_source = |name: &String| matches(&route.source, name) && !is_reserved(name);
     Ok(BTreeSet::from_iter(names.filter(is_source)).into_iter().collect())
 }
 

@@ -10,15 +10,22 @@ impl Windows {
     }
 
     pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>, now: Clocks) {
-        let Stored { outdated, groups, .. } = &mut self.stored;
+        let last_ms = self.advance_counters(reading).filter(|ms| *ms > reading.time_ms);
+        let outdated = &mut self.stored.outdated;
         outdated.add(&reading.key, self.calendar.end_of(reading.key.start_ms));
-        if self.has_counters {
-            let last_ms = groups.add_late(reading).filter(|ms| *ms > reading.time_ms);
-            outdated.next_readings_until_ms =
-                outdated.next_readings_until_ms.max(last_ms.map(|ms| self.calendar.end_of(ms)));
-            self.counters_bytes = groups.limit_counters(self.bytes_max / 4);
-        }
+        outdated.next_readings_until_ms =
+            outdated.next_readings_until_ms.max(last_ms.map(|ms| self.calendar.end_of(ms)));
         self.note_outdated(now);
+    }
+
+    /// Lets later rows count from a reading that is in no open window. Returns the latest time of its counters.
+    fn advance_counters(&mut self, reading: &Reading<'_, '_>) -> Option<i64> {
+        if !self.has_counters {
+            return None;
+        }
+        let last_ms = self.stored.groups.add_late(reading);
+        self.counters_bytes = self.stored.groups.limit_counters(self.bytes_max / 4);
+        last_ms
     }
 
     fn note_outdated(&mut self, now: Clocks) {
@@ -89,10 +96,7 @@ impl Windows {
 
     /// Takes a reading from before the start. A counter goes on from it, and it is late if it arrives after the history.
     pub fn add_before_start(&mut self, reading: &Reading<'_, '_>) {
-        if self.has_counters {
-            self.stored.groups.add_late(reading);
-            self.counters_bytes = self.stored.groups.limit_counters(self.bytes_max / 4);
-        }
+        self.advance_counters(reading);
         if self.stored.has_read_history {
             let row = reading.row;
             self.stored.late.add((row.topic, row.partition, row.record.offset), "it lies before the start");
