@@ -19,9 +19,9 @@ const UNFIT: &str = "the data is not Sparkplug B";
 
 /// The numbers of types. Those of arrays follow the same order from Int8 to DateTime.
 const INT8: u32 = 1;
-const INT16: u32 = 2;
-const INT32: u32 = 3;
 const INT64: u32 = 4;
+const UINT8: u32 = 5;
+const UINT64: u32 = 8;
 const FLOAT: u32 = 9;
 const DOUBLE: u32 = 10;
 const BOOLEAN: u32 = 11;
@@ -155,7 +155,7 @@ impl Metrics<'_> {
                 .write(out, nested::<Template>(template, depth)?.metrics)?,
             (_, Some(data_set), _) => write_rows(out, nested(data_set, depth)?)?,
             (.., Some(bytes)) => write_array(out, &bytes, datatype.unwrap_or(0).wrapping_sub(ARRAY_OF))?,
-            _ => out.write(&scalar(Scalar { int, long, float, double, boolean, text }, datatype))?,
+            _ => write_scalar(out, Scalar { int, long, float, double, boolean, text }, datatype)?,
         }
         if let Some(properties) = metric.properties {
             out.json.push(b',');
@@ -169,7 +169,7 @@ impl Metrics<'_> {
 fn write_rows(out: &mut Decoded, DataSet { columns, types, rows }: DataSet) -> Result<(), String> {
     out.list(b"[]", rows, |out, row| {
         out.list(b"{}", nested::<List>(row, 0)?.items.into_iter().enumerate(), |out, (index, cell)| {
-            out.name(columns.get(index).ok_or(UNFIT)?)?.write(&scalar(nested(cell, 0)?, types.get(index).copied()))
+            write_scalar(out.name(columns.get(index).ok_or(UNFIT)?)?, nested(cell, 0)?, types.get(index).copied())
         })
     })
 }
@@ -183,7 +183,7 @@ fn write_properties(out: &mut Decoded, data: Bytes, depth: usize) -> Result<(), 
             (out, _, Some(sets)) => {
                 out.list(b"[]", nested::<List>(sets, depth)?.items, |out, set| write_properties(out, set, depth + 1))
             }
-            (out, ..) => out.write(&scalar(Scalar { int, long, float, double, boolean, text }, datatype)),
+            (out, ..) => write_scalar(out, Scalar { int, long, float, double, boolean, text }, datatype),
         }
     })
 }
@@ -203,7 +203,7 @@ fn write_array(out: &mut Decoded, bytes: &[u8], of: u32) -> Result<(), String> {
                 out.write(&match of {
                     FLOAT => values::float(f32::from_bits(bits as u32)),
                     DOUBLE => values::double(f64::from_bits(bits)),
-                    _ => integer(bits, Some(of)),
+                    _ => integer(bits, Some(of)).unwrap_or_else(Value::from),
                 })
             })
         }
@@ -211,29 +211,32 @@ fn write_array(out: &mut Decoded, bytes: &[u8], of: u32) -> Result<(), String> {
     }
 }
 
-fn scalar(Scalar { int, long, float, double, boolean, text }: Scalar, datatype: Option<u32>) -> Value {
-    let number = long.or(int).map(|bits| integer(bits, datatype));
-    number
-        .or(float.map(values::float))
-        .or(double.map(values::double))
-        .or(boolean.map(Value::from))
-        .unwrap_or_else(|| text.into())
+fn write_scalar(out: &mut Decoded, scalar: Scalar, datatype: Option<u32>) -> Result<(), String> {
+    let Scalar { int, long, float, double, boolean, text } = scalar;
+    let Some(bits) = long.or(int) else {
+        let value = float.map(values::float).or(double.map(values::double)).or(boolean.map(Value::from));
+        return out.write(&value.unwrap_or_else(|| text.into()));
+    };
+    let number = integer(bits, datatype).unwrap_or_else(|number| {
+        out.lack.get_or_insert_with(|| format!("the integer {number} does not fit its type"));
+        number.into()
+    });
+    out.write(&number)
 }
 
-/// Senders extend the sign to 32 or to 64 bits, or not at all. A number that is too large for its type stays as it was sent.
-fn integer(bits: u64, datatype: Option<u32>) -> Value {
-    let signed = |width: u32| {
-        let number = (bits << (64 - width)).cast_signed() >> (64 - width);
-        let fits = bits >> width == 0 || bits == number.cast_unsigned() || bits == u64::from(number as u32);
-        if fits { number } else { bits.cast_signed() }.into()
-    };
+/// Senders extend the sign to 32 or to 64 bits, or not at all. The error has what a number outside its type seems to be.
+fn integer(bits: u64, datatype: Option<u32>) -> Result<Value, i64> {
+    let width = datatype.and_then(|number| WIDTHS.get(number as usize)).map_or(0, |bytes| 8 * *bytes as u32);
+    let fits = bits.unbounded_shr(width) == 0;
     match datatype {
-        Some(INT8) => signed(8),
-        Some(INT16) => signed(16),
-        Some(INT32) => signed(32),
-        Some(INT64) => bits.cast_signed().into(),
-        Some(DATE_TIME) => time(bits),
-        _ => bits.into(),
+        Some(INT8..=INT64) => {
+            let number = (bits << (64 - width)).cast_signed() >> (64 - width);
+            let extended = u32::try_from(bits).map_or(bits.cast_signed(), |bits| bits.cast_signed().into());
+            if fits || number == extended { Ok(number.into()) } else { Err(extended) }
+        }
+        Some(UINT8..=UINT64) if !fits => Err(bits.cast_signed()),
+        Some(DATE_TIME) => Ok(time(bits)),
+        _ => Ok(bits.into()),
     }
 }
 
@@ -246,10 +249,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_integer_gets_its_sign_and_loses_no_bit() {
+    fn an_integer_gets_its_sign_or_is_reported() {
+        const INT32: u32 = 3;
         for bits in [0xee, 0xffff_ffee, 0xffff_ffff_ffff_ffee] {
-            assert_eq!(integer(bits, Some(INT8)), -18);
+            assert_eq!(integer(bits, Some(INT8)), Ok(json!(-18)));
         }
-        assert_eq!([integer(300, Some(INT8)), integer((1 << 32) + 5, Some(INT32))], [300, (1_i64 << 32) + 5]);
+        assert_eq!([INT64, UINT64].map(|of| integer(u64::MAX, Some(of))), [Ok(json!(-1)), Ok(json!(u64::MAX))]);
+        let outside =
+            [(300, INT8, "300"), (0xffff_ff7f, INT8, "-129"), (1 << 32, INT32, "4294967296"), (256, UINT8, "256")];
+        for (bits, of, text) in outside {
+            let mut out = Decoded::default();
+            write_scalar(&mut out, Scalar { int: Some(bits), ..Scalar::default() }, Some(of)).unwrap();
+            assert!(out.json == text.as_bytes() && out.lack.is_some(), "{text}");
+        }
     }
 }
