@@ -99,6 +99,30 @@ fn a_counter_goes_on_from_its_real_previous_reading_or_keeps_its_row() {
 }
 
 #[test]
+fn a_refused_correction_takes_no_rise_out_of_the_sum() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
+    write(&broker, "t", &at(&[0, 10, 50, 60, 70, 80, 190]));
+    run(&broker, &format!("route add r --from t --to u {} --grace 100ms --late correct", SUMS.replace("1h", "10m")))
+        .success();
+    await_output(&broker, "consume u --read-committed", r#""last":190"#);
+    let before = final_rows(&broker, "consume u --read-committed");
+    delete_below(&broker, "t", 0, 2);
+
+    // Each of these rows would count from a reading that is in no row, in the same round of corrections or in a later one.
+    for (late, lost) in [(&[30, 40][..], 2), (&[55], 3), (&[65], 4)] {
+        write(&broker, "t", &at(late));
+        await_output(&broker, "route list --json", &format!(r#""late_records":{lost},"#));
+        assert_eq!(final_rows(&broker, "consume u --read-committed"), before);
+    }
+    write(&broker, "t", &at(&[85]));
+    await_output(&broker, "consume u --read-committed", r#""last":190,"kwh":105"#);
+    let rows = final_rows(&broker, "consume u --read-committed");
+    assert_eq!(rows.values().filter_map(|row| row[2].as_f64()).sum::<f64>(), 190.0);
+}
+
+#[test]
 fn a_route_that_continues_another_loses_no_rise() {
     for settings in [NAMED, "-c retention.ms=-1"] {
         let broker = program::broker().start();
@@ -119,7 +143,7 @@ fn a_route_that_continues_another_loses_no_rise() {
         follower.await_text(row);
         await_output(&broker, "consume u", row);
         write_stamped(30..31);
-        await_output(&broker, "route list", "it lies before the start");
+        await_output(&broker, "route list", "1 record arrived with a time before the start");
         assert_eq!(run(&broker, "consume u").success().lines().count(), 1);
     }
 }

@@ -42,6 +42,6 @@ pub use query::{Query, Selected};
 pub use row::Row;
 pub use summary::{GroupKey, Groups, Reading};
 #[doc(hidden)]
-pub use summary::{Outdated, note_of_resets};
+pub use summary::{Outdated, Refusals, note_of_resets};
 pub use tally::{Count, Tally};
 pub use value::Value;

@@ -24,6 +24,10 @@ impl Count {
         self.records += 1;
     }
 
+    pub(crate) fn is_zero(&self) -> bool {
+        self.records == 0
+    }
+
     /// Returns a sentence unless the count is zero. `what` continues it after "1 record" or "2 records".
     pub fn note(&self, what: &str) -> Option<String> {
         let (plural, first) = if self.records == 1 { ("", "") } else { ("s", "the first in ") };

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 use tidemark_client::{
     Bound, Client, Event, Header, Isolation, MissCause, Position, TopicReaderConfig, admin::OffsetSpec,
 };
-use tidemark_query::{Follower, Outdated, SchemaSource};
+use tidemark_query::{Follower, Outdated, Refusals, SchemaSource};
 use tokio::time::Instant;
 
 use crate::{ExportConfig, ExportError, Part, Report, Summaries, SummaryStep, TableRange};
@@ -47,7 +47,8 @@ struct Round {
     /// The end of the times that are being read, and how far the next search for the readings of counters goes beyond it.
     reached_ms: i64,
     step_ms: i64,
-    lost: Option<(i64, u64)>,
+    /// A summary has these while it runs.
+    refusals: Refusals,
     summaries: Option<(Summaries, Report)>,
 }
 
@@ -144,7 +145,7 @@ impl Corrected {
             unread: spans,
             reached_ms: 0,
             step_ms: 0,
-            lost: None,
+            refusals: Refusals::default(),
             summaries: None,
         }))
     }
@@ -160,16 +161,12 @@ impl Corrected {
         TableRange::of(round.parts.clone(), bounds)
     }
 
-    /// Returns the summary of the following windows, if they may have the next reading of a corrected counter.
-    fn look_further(&self, round: &mut Round) -> Option<(Summaries, Report)> {
-        let (summaries, report) = round.summaries.take().filter(|(summaries, _)| summaries.has_unsettled_counters())?;
+    /// Returns the following windows, if they may have the next reading of a corrected counter.
+    fn further_times(&self, round: &Round) -> Option<Range<i64>> {
         let until_ms = round.outdated.next_readings_until_ms?.min(self.times.end);
         let end_ms =
             self.config.query.end_of_window(round.reached_ms.saturating_add(round.step_ms).min(until_ms - 1))?;
-        let span = Some(round.reached_ms..end_ms).filter(|span| span.start < until_ms)?;
-        round.reached_ms = span.end;
-        round.step_ms = round.step_ms.saturating_mul(GROWTH);
-        Some((summaries.continue_in(self.range(round, &span)), report))
+        Some(round.reached_ms..end_ms).filter(|span| span.start < until_ms)
     }
 
     /// Returns the round unless it has ended.
@@ -180,14 +177,14 @@ impl Corrected {
     ) -> Result<Option<Box<Round>>, ExportError> {
         let Some((summaries, report)) = &mut round.summaries else {
             let Some(span) = round.unread.pop() else {
-                self.follower.finish_corrections(round.end_ms, round.lost);
+                self.follower.finish_corrections(round.end_ms, &round.refusals);
                 self.not_before = Instant::now() + (PAUSE_FACTOR * round.begun.elapsed()).min(PAUSE_MAX);
                 return Ok(None);
             };
             round.reached_ms = span.end;
             round.step_ms = FIRST_STEP_MS;
             let mut summaries = Summaries::new(self.client.clone(), self.config.clone(), self.range(&round, &span));
-            summaries.restrict(round.outdated.clone());
+            summaries.restrict(round.outdated.clone(), std::mem::take(&mut round.refusals));
             round.summaries = Some((summaries, Report::default()));
             return Ok(Some(round));
         };
@@ -204,10 +201,15 @@ impl Corrected {
                 events.push(Event::Record(-1, row));
             }
             SummaryStep::End => {
-                if let Some((first_ms, records)) = summaries.lost.take() {
-                    round.lost.get_or_insert((first_ms, 0)).1 += records;
+                let further = summaries.has_unsettled_counters().then(|| self.further_times(&round)).flatten();
+                match (round.summaries.take(), further) {
+                    (Some((summaries, report)), Some(span)) => {
+                        round.reached_ms = span.end;
+                        round.step_ms = round.step_ms.saturating_mul(GROWTH);
+                        round.summaries = Some((summaries.continue_in(self.range(&round, &span)), report));
+                    }
+                    (ended, _) => round.refusals = ended.map(|(summaries, _)| summaries.refusals).unwrap_or_default(),
                 }
-                round.summaries = self.look_further(&mut round);
             }
         }
         Ok(Some(round))

@@ -9,7 +9,7 @@ use std::{
 };
 
 use tidemark_client::{Bound, Client, MissCause, Position, Record};
-use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, note_of_resets};
+use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, Refusals, note_of_resets};
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
@@ -48,8 +48,7 @@ pub struct Summaries {
     earlier: Option<Box<Earlier>>,
     /// The counters whose last reading is in a corrected row, so that the row of their next one is wanted too.
     unsettled: BTreeSet<u64>,
-    /// The first row to correct whose counter has lost the reading before it, and the late records of all such rows.
-    pub(crate) lost: Option<(i64, u64)>,
+    pub(crate) refusals: Refusals,
     offsets_read: u64,
 }
 
@@ -70,7 +69,7 @@ impl Summaries {
             scan: None,
             earlier: Earlier::new(&client, &config, &range),
             unsettled: BTreeSet::new(),
-            lost: None,
+            refusals: Refusals::default(),
             offsets_read: 0,
             client,
             config,
@@ -79,7 +78,8 @@ impl Summaries {
     }
 
     /// Computes only these rows.
-    pub(crate) fn restrict(&mut self, only: Arc<Outdated>) {
+    pub(crate) fn restrict(&mut self, only: Arc<Outdated>, refusals: Refusals) {
+        self.refusals = refusals;
         self.rows.only = Some((only, self.config.query.has_counters()));
     }
 
@@ -91,19 +91,17 @@ impl Summaries {
     /// Goes on with the range that follows the one that has ended.
     pub(crate) fn continue_in(self, range: TableRange) -> Self {
         let next = Self::new(self.client, self.config, range);
-        Self { rows: Rows { from: None, to: None, ..self.rows }, unsettled: self.unsettled, ..next }
+        Self { rows: Rows { from: None, to: None, ..self.rows }, unsettled: self.unsettled, refusals: self.refusals, ..next }
     }
 
     fn wants_first_row(&mut self) -> bool {
         let Some(((only, _), key)) = self.rows.only.as_ref().zip(self.rows.groups.first_key()) else { return true };
-        let counters = Vec::from_iter(self.rows.groups.first_counters(only));
-        let follows_correction = counters.iter().filter(|(id, _)| self.unsettled.remove(id)).count() > 0;
+        let follows_correction = self.rows.groups.first_counters().filter(|id| self.unsettled.remove(id)).count() > 0;
         let is_outdated = only.contains(key);
-        if (is_outdated || follows_correction) && counters.iter().any(|(_, is_doubtful)| *is_doubtful) {
-            self.lost.get_or_insert((key.start_ms, 0)).1 += only.records_of(key);
+        if (is_outdated || follows_correction) && self.rows.groups.refuses_first(only, &mut self.refusals) {
             return false;
         }
-        self.unsettled.extend(counters.iter().map(|(id, _)| *id).filter(|_| is_outdated));
+        self.unsettled.extend(self.rows.groups.first_counters().filter(|_| is_outdated));
         is_outdated || follows_correction
     }
 

@@ -11,7 +11,7 @@ use super::{
     source::{Read, Source},
 };
 use crate::{
-    Outdated, Query, RecordFilter, SchemaError,
+    Outdated, Query, RecordFilter, Refusals, SchemaError,
     summary::{Clocks, Stored, Windows},
 };
 
@@ -180,7 +180,8 @@ impl Follower {
     pub fn left_out(&self) -> [u64; 2] {
         self.windows
             .as_ref()
-            .map_or([0; 2], |windows| [windows.stored.late.records, windows.stored.without_room.records])
+            .map(|windows| &windows.stored)
+            .map_or([0; 2], |stored| [stored.late.records + stored.before_start.records, stored.without_room.records])
     }
 
     /// Returns the number of records that were left out, or could not be decoded or evaluated.
@@ -271,12 +272,8 @@ impl Follower {
         self.windows.as_mut().map(|windows| windows.corrections(starts, now)).unwrap_or_default()
     }
 
-    /// `lost` has the first window whose row could not be computed, and the late records of all those.
-    pub fn finish_corrections(&mut self, end_ms: i64, lost: Option<(i64, u64)>) {
+    pub fn finish_corrections(&mut self, end_ms: i64, refusals: &Refusals) {
         let now = self.now();
-        if let Some(windows) = &mut self.windows {
-            windows.count_lost(lost);
-            windows.finish_corrections(end_ms, now);
-        }
+        self.windows.iter_mut().for_each(|windows| windows.finish_corrections(end_ms, refusals, now));
     }
 }

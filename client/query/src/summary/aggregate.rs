@@ -219,8 +219,8 @@ impl Aggregate {
         if let Self::Counters(counters) = self { Some(counters) } else { None }
     }
 
-    pub fn first_readings(&self) -> impl Iterator<Item = (CounterId, i64)> {
-        (if let Self::Counters(counters) = self { Some(counters.firsts()) } else { None }).into_iter().flatten()
+    pub fn times_of_counters(&self) -> impl Iterator<Item = (CounterId, [i64; 2])> {
+        (if let Self::Counters(counters) = self { Some(counters.times()) } else { None }).into_iter().flatten()
     }
 
     pub fn result(&self, function: Function, last: &mut LastReadings) -> Value<'_> {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::refusals::{History, LateReadings, Refusals};
+
 /// Identifies a counter by its topic, its key, its group and its column.
 pub(super) type CounterId = u64;
 /// A time and a value. Readings of the same time are ordered by their values, so they show no reset.
@@ -46,9 +48,9 @@ impl Counters {
         is_exact
     }
 
-    /// Returns each counter with the time of its first reading.
-    pub fn firsts(&self) -> impl Iterator<Item = (CounterId, i64)> {
-        self.all.iter().filter_map(|(id, series)| Some((*id, series.points.first()?.0)))
+    /// Returns each counter with the times of its first and its last reading.
+    pub fn times(&self) -> impl Iterator<Item = (CounterId, [i64; 2])> {
+        self.all.iter().filter_map(|(id, Series { points, .. })| Some((*id, [points.first()?.0, points.last()?.0])))
     }
 
     pub fn bytes(&self) -> usize {
@@ -97,6 +99,8 @@ impl Series {
 pub(super) struct LastReadings {
     /// Each has the time of the counter's first reading too.
     points: BTreeMap<CounterId, (Point, i64)>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    late: BTreeMap<CounterId, LateReadings>,
     /// Whether a counter that seems new may have had earlier readings.
     has_forgotten: bool,
     /// How often a counter fell.
@@ -156,9 +160,27 @@ impl LastReadings {
         last.0
     }
 
-    /// Returns the time of each counter's first reading.
-    pub fn first_times(&self) -> BTreeMap<CounterId, i64> {
-        self.points.iter().map(|(id, (_, first_ms))| (*id, *first_ms)).collect()
+    /// Like [`Self::advance`], for a reading whose row is finished.
+    pub fn add_late(&mut self, id: CounterId, point: Point) -> i64 {
+        let last_ms = self.advance(id, point);
+        if point.0 < last_ms {
+            let late = self.late.entry(id).or_default();
+            late.latest_ms = late.latest_ms.max(Some(point.0));
+        }
+        last_ms
+    }
+
+    pub fn add_refusals(&mut self, refusals: &Refusals) {
+        for (id, ms) in &refusals.until_ms {
+            if let Some(late) = self.late.get_mut(id) {
+                late.refused_until_ms = late.refused_until_ms.max(Some(*ms));
+            }
+        }
+    }
+
+    pub fn histories(&self) -> BTreeMap<CounterId, History> {
+        let history = |id, first_ms| History { first_ms, late: self.late.get(id).copied().unwrap_or_default() };
+        self.points.iter().map(|(id, (_, first_ms))| (*id, history(id, *first_ms))).collect()
     }
 
     /// Chooses those of these counters that have no last reading, and returns whether there are any.
@@ -177,12 +199,13 @@ impl LastReadings {
             let mut ages: Vec<_> = self.points.iter().map(|(id, ((ms, _), _))| (*ms, *id)).collect();
             let middle = *ages.select_nth_unstable(self.points.len() / 2).1;
             self.points.retain(|id, ((ms, _), _)| (*ms, *id) > middle);
+            self.late.retain(|id, _| self.points.contains_key(id));
             self.has_forgotten = true;
         }
     }
 
     pub fn bytes(&self) -> usize {
-        self.points.len() * COUNTER_BYTES * 2 / 3
+        (self.points.len() + self.late.len()) * COUNTER_BYTES * 2 / 3
     }
 }
 

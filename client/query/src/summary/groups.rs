@@ -1,15 +1,16 @@
 //! The unfinished rows of a summary, sorted by window and group.
 
-use std::{collections::BTreeMap, hash::Hasher};
+use std::hash::Hasher;
 
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 use tidemark_client::Record;
 
 use super::{
-    Column, Function, Outdated, Plan,
+    Column, Function, Outdated, Plan, Refusals,
     aggregate::{Aggregate, number_of},
     counters::{CounterId, LastReadings, Point},
+    refusals::Stretch,
     rows::Rows,
 };
 use crate::{Query, Row, Type, Value, filter::json_header, json, row::Remark};
@@ -44,7 +45,7 @@ pub struct Reading<'r, 'a> {
 pub struct Groups {
     rows: Rows,
     #[serde(default, skip_serializing_if = "LastReadings::is_empty")]
-    last: LastReadings,
+    pub(super) last: LastReadings,
     #[serde(skip)]
     bytes: usize,
     #[serde(skip)]
@@ -162,7 +163,7 @@ impl Groups {
     /// of a correction know which counters have any before `ms`.
     #[doc(hidden)]
     pub fn seek_earlier(&mut self, only: Option<&Outdated>, ms: i64) -> bool {
-        let all = self.rows.iter().flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::first_readings));
+        let all = self.rows.iter().flat_map(|(_, cells)| cells.iter().flat_map(Aggregate::times_of_counters));
         self.last.seek(all.map(|(id, _)| id).filter(|id| only.is_none_or(|only| only.has_reading_before(*id, ms))))
     }
 
@@ -179,22 +180,27 @@ impl Groups {
     /// Takes a reading whose row is finished, so that later rows count from it. Returns the latest time that its counters had
     /// in the finished rows.
     pub(super) fn add_late(&mut self, reading: &Reading<'_, '_>) -> Option<i64> {
-        reading.counters().map(|(id, point)| self.last.advance(id, point)).max()
+        reading.counters().map(|(id, point)| self.last.add_late(id, point)).max()
     }
 
-    /// Returns what identifies each counter of the first row, and whether the reading from which it counts may be deleted.
+    /// Returns what identifies each counter of the first row.
     #[doc(hidden)]
-    pub fn first_counters<'a>(&'a self, only: &'a Outdated) -> impl Iterator<Item = (u64, bool)> {
-        self.rows.iter().take(1).flat_map(move |(key, cells)| {
-            cells.iter().flat_map(Aggregate::first_readings).map(move |(id, ms)| {
-                let is_certain = self.last.before(id, ms).is_some_and(|before| only.is_complete_from(key, before.0));
-                (id, !is_certain && only.has_reading_before(id, ms))
-            })
-        })
+    pub fn first_counters(&self) -> impl Iterator<Item = u64> {
+        self.first_stretches().map(|counter| counter.id)
     }
 
-    pub(super) fn first_times(&self) -> BTreeMap<CounterId, i64> {
-        self.last.first_times()
+    /// Returns whether the first row must not replace an earlier one, and adds it to `refusals` then.
+    #[doc(hidden)]
+    pub fn refuses_first(&self, only: &Outdated, refusals: &mut Refusals) -> bool {
+        self.first_key().is_some_and(|key| refusals.refuse(only, key, &Vec::from_iter(self.first_stretches())))
+    }
+
+    fn first_stretches(&self) -> impl Iterator<Item = Stretch> {
+        let cells = self.rows.iter().take(1).flat_map(|(_, cells)| cells);
+        cells.flat_map(Aggregate::times_of_counters).map(|(id, [first_ms, last_ms])| {
+            let before_ms = self.last.before(id, first_ms).map(|before| before.0);
+            Stretch { id, before_ms, first_ms, last_ms }
+        })
     }
 
     /// Limits the memory for the last readings of counters, and returns it.

@@ -2,7 +2,8 @@
 //!
 //! `plan` is what a query asks for, `groups` holds the unfinished rows, and `aggregate` is one cell of them, for which
 //! `quantiles` and `counters` keep more than a number. `windows` decides when a row is finished while records still arrive.
-//! `outdated` lists the rows that late records have changed, and `marks` tells whether the source still has their records.
+//! `outdated` lists the rows that late records have changed, `marks` tells whether the source still has their records, and
+//! `refusals` which rows of counters must stay as they are.
 
 mod aggregate;
 mod counters;
@@ -11,6 +12,7 @@ mod marks;
 mod outdated;
 mod plan;
 mod quantiles;
+mod refusals;
 mod rows;
 mod spans;
 #[cfg(test)]
@@ -22,4 +24,5 @@ pub use counters::note_of_resets;
 pub use groups::{GroupKey, Groups, Reading};
 pub use outdated::Outdated;
 pub(crate) use plan::{Column, Plan, Scratch};
+pub use refusals::Refusals;
 pub(crate) use windows::{Clocks, Stored, Windows};

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, ops::Range};
 use compact_str::CompactString;
 use serde::{Deserialize, Serialize};
 
-use super::{GroupKey, counters::CounterId, spans::Spans};
-use crate::{json, time::Calendar};
+use super::{GroupKey, counters::CounterId, refusals::History, spans::Spans};
+use crate::json;
 
 /// Beyond this memory, a late record outdates all groups of its window.
 const BYTES_MAX: usize = 1 << 20;
@@ -31,9 +31,8 @@ pub struct Outdated {
     pub next_readings_until_ms: Option<i64>,
     #[serde(skip)]
     limits: Limits,
-    /// The time of the first reading of each counter.
     #[serde(skip)]
-    first_times: BTreeMap<CounterId, i64>,
+    histories: BTreeMap<CounterId, History>,
 }
 
 /// The windows of some late records.
@@ -44,7 +43,7 @@ struct Late {
     records: BTreeMap<i64, u64>,
 }
 
-/// The latest times that deleted records may have had.
+/// The last millisecond of the last window that may have had deleted records.
 #[derive(Debug, Clone)]
 pub(super) struct Limits {
     pub of_all_ms: i64,
@@ -89,11 +88,15 @@ impl Outdated {
     }
 
     pub(super) fn has_reading_before(&self, id: CounterId, ms: i64) -> bool {
-        self.first_times.get(&id).is_some_and(|first_ms| *first_ms < ms)
+        self.history_of(id).is_some_and(|history| history.first_ms < ms)
+    }
+
+    pub(super) fn history_of(&self, id: CounterId) -> Option<History> {
+        self.histories.get(&id).copied()
     }
 
     /// Returns a number of late records that a row has at least.
-    pub fn records_of(&self, key: &GroupKey) -> u64 {
+    pub(super) fn records_of(&self, key: &GroupKey) -> u64 {
         let is_exact = self.counted < COUNTED_MAX;
         self.groups
             .get(&key.group)
@@ -137,20 +140,19 @@ impl Outdated {
 
     /// Removes the windows up to the limits. Returns the first, and a number of late records that they have at least. The
     /// windows of all groups stay for the other topics, but count if a topic's limit has just passed them, up to `new_ms`.
-    pub(super) fn give_up(&mut self, limits: &Limits, new_ms: Option<i64>, calendar: &Calendar) -> Option<(i64, u64)> {
-        let end_of = |ms| if ms == i64::MIN { ms } else { calendar.end_of(ms) };
-        let lost = self.take_before(|group| end_of(limits.of(group)), end_of(limits.of_all_ms));
+    pub(super) fn give_up(&mut self, limits: &Limits, new_ms: Option<i64>) -> Option<(i64, u64)> {
+        let lost = self.take_before(|group| limits.of(group) + 1, limits.of_all_ms + 1);
         let doubtful = self.of_all_groups.windows.0.first().map(|span| span.start).filter(|ms| Some(*ms) <= new_ms);
         let records = lost.each().map(|late| late.records.values().sum::<u64>().max(late.windows.0.len() as u64));
         Some((lost.first_ms().or(doubtful)?, records.sum::<u64>() + u64::from(doubtful.is_some())))
     }
 
     /// Returns the rows of the windows before a time.
-    pub(super) fn due(&self, limits: Limits, first_times: BTreeMap<CounterId, i64>, end_ms: i64) -> Self {
+    pub(super) fn due(&self, limits: Limits, histories: BTreeMap<CounterId, History>, end_ms: i64) -> Self {
         let next_readings_until_ms = self.next_readings_until_ms.map(|ms| ms.min(end_ms));
         Self {
             limits,
-            first_times,
+            histories,
             next_readings_until_ms,
             counted: self.counted,
             ..self.clone().take_before(|_| end_ms, end_ms)

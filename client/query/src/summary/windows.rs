@@ -61,6 +61,8 @@ pub(crate) struct Stored {
     reached: BTreeMap<i32, i64>,
     pub late: Count,
     pub without_room: Count,
+    #[serde(default, skip_serializing_if = "Count::is_zero")]
+    pub before_start: Count,
     #[serde(default, skip_serializing_if = "Outdated::is_empty")]
     outdated: Outdated,
     #[serde(default, skip_serializing_if = "Marks::is_empty")]
@@ -210,9 +212,10 @@ impl Windows {
                     "came too late for a window that needs records that one of the topics may have deleted; with `--group-by topic`, \
                      that holds back no other topic"
                 }
-                true => "came too late for a window that is before the start, or needs records that the source may have deleted",
+                true => "came too late for a window that needs records that the source may have deleted",
                 false => "came too late for a window that had closed; `--late correct` writes new rows for such records",
             }),
+            self.stored.before_start.note("arrived with a time before the start, for which there is no window; `tidemark export` reads such records"),
             self.stored.without_room.note(&format!(
                 "found no room in the {limit} MiB for open windows; use fewer groups or longer windows, and `tidemark export` for old \
                  records that are not in the order of their times"

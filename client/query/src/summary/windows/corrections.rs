@@ -1,7 +1,7 @@
 //! With `--late correct`, notes the rows that late records have changed, and says when they should be computed again.
 
 use super::{BACKLOG_PAUSE, Clocks, Outdated, Reading, Stored, Windows};
-use crate::summary::outdated::Limits;
+use crate::summary::{Refusals, outdated::Limits};
 
 impl Windows {
     /// Whether a topic, or each of them, still has all records of a window, as far as is known.
@@ -71,22 +71,23 @@ impl Windows {
     ) -> (Outdated, i64) {
         let Stored { marks, outdated, .. } = &mut self.stored;
         starts.for_each(|start| marks.note_start(start));
+        let last_of_window = |ms| self.calendar.end_of(ms) - 1;
         let limits = match self.topic_group {
-            None => Limits { of_all_ms: marks.deleted_ms(None).unwrap_or(i64::MIN), ..Limits::default() },
+            None => Limits { of_all_ms: marks.deleted_ms(None).map_or(i64::MIN, last_of_window), ..Limits::default() },
             Some(topic_group) => Limits {
-                of_all_ms: marks.deleted_elsewhere_ms.unwrap_or(i64::MIN),
+                of_all_ms: marks.deleted_elsewhere_ms.map_or(i64::MIN, last_of_window),
                 topic_group,
-                of_topics: marks.deleted.clone(),
+                of_topics: marks.deleted.iter().map(|(topic, ms)| (topic.clone(), last_of_window(*ms))).collect(),
             },
         };
-        let lost = outdated.give_up(&limits, marks.newly_deleted_ms.take(), &self.calendar);
+        let lost = outdated.give_up(&limits, marks.newly_deleted_ms.take());
         self.count_lost(lost);
         let end_ms = self.last_ended(now) + 1;
-        (self.stored.outdated.due(limits, self.stored.groups.first_times(), end_ms), end_ms)
+        (self.stored.outdated.due(limits, self.stored.groups.last.histories(), end_ms), end_ms)
     }
 
     /// Takes the first window of some late records that are in no row, and their number.
-    pub fn count_lost(&mut self, lost: Option<(i64, u64)>) {
+    fn count_lost(&mut self, lost: Option<(i64, u64)>) {
         let Some((first_ms, records)) = lost else { return };
         if self.stored.late.records == 0 {
             self.stored.late.first = format!("the window of {}", crate::time::format(first_ms));
@@ -99,12 +100,14 @@ impl Windows {
         self.advance_counters(reading);
         if self.stored.has_read_history {
             let row = reading.row;
-            self.stored.late.add((row.topic, row.partition, row.record.offset), "it lies before the start");
+            self.stored.before_start.add((row.topic, row.partition, row.record.offset), "");
         }
     }
 
-    /// Notes that the outdated rows before a time have been returned.
-    pub fn finish_corrections(&mut self, end_ms: i64, now: Clocks) {
+    /// Notes that the outdated rows before a time have been returned or refused.
+    pub fn finish_corrections(&mut self, end_ms: i64, refusals: &Refusals, now: Clocks) {
+        self.count_lost(refusals.lost);
+        self.stored.groups.last.add_refusals(refusals);
         self.stored.outdated.finish(end_ms);
         self.outdated_between = (!self.stored.outdated.is_empty()).then_some((now.instant, now.instant));
     }
