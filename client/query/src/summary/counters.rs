@@ -219,9 +219,10 @@ mod tests {
         #[test]
         fn any_order_gives_the_sum_of_the_rises_or_says_that_it_does_not(
             points in prop::collection::vec((0..200_u8, 1..50_u8), 2..400).prop_map(|steps| {
-                let mut value = 0.0;
+                // Each new start lies below all earlier readings. Any other can hide between two that were kept.
+                let mut value = 1e7;
                 Vec::from_iter(steps.into_iter().zip(0..).map(|((luck, rise), ms)| {
-                    value = f64::from(rise) + if luck == 0 { 0.0 } else { value };
+                    value += f64::from(rise) - if luck == 0 { 20_000.0 } else { 0.0 };
                     (ms, value)
                 }))
             }).prop_shuffle(),
