@@ -86,14 +86,15 @@ class Broker:
             return sum(float(line.split()[-1]) for line in response if line.startswith(name.encode()))
 
 
-def year_of(count: int) -> Iterator[Reading]:
-    """One reading in a thousand comes up to three hours late."""
+def year_of(count: int, is_uneven: bool) -> Iterator[Reading]:
+    """One reading in a thousand comes up to three hours late. Uneven ones have one to four decimals at random."""
     chance = random.Random(1)
     for n in range(count):
         key = RARE_KEY if n == count // 3 else f"s{chance.randrange(KEYS):03}"
         ms = BEGUN_MS + n * YEAR_MS // count - (chance.randrange(3 * HOUR_MS) if n % 1000 == 999 else 0)
         t, rh = chance.gauss(22, 3), chance.gauss(40, 5)
-        yield key, ms, f'{{"sensor":"{key}","at":{ms},"t":{t:.2f},"rh":{rh:.1f},"state":"running"}}'
+        decimals = [chance.randint(1, 4) if is_uneven else usual for usual in (2, 1)]
+        yield key, ms, f'{{"sensor":"{key}","at":{ms},"t":{t:.{decimals[0]}f},"rh":{rh:.{decimals[1]}f},"state":"running"}}'
 
 
 def hour(number: int) -> list[str]:
@@ -140,6 +141,8 @@ class Comparison:
         one_hour = f'{weeks} WHERE ("at" - {BEGUN_MS}) // {HOUR_MS} = 100 GROUP BY ALL'
         hot = [topic, "--where", "value.t > 31", "--select", "key, value.at, value.t"]
         hot_rows = 'SELECT sensor, "at", t FROM readings WHERE t > 31'
+        computed = [topic, "--where", "value.t * 1.8 + 32 > 87.81", *hot[3:]]
+        computed_rows = hot_rows.replace("t > 31", "t * 1.8 + 32 > 87.81")
         order = '"at"' if settings else "n"
         latest = f"SELECT arg_max(t, {order}) FROM (SELECT *, row_number() OVER () AS n FROM readings) GROUP BY sensor"
         topics = (f"{topic}-{number}" for number in range(self.rounds))
@@ -161,6 +164,12 @@ class Comparison:
         print(f"\n| by {topic} | CPU s | the other | ratio | goal |\n|{' --- |' * 5}")
         self.show("a summary, against DuckDB", 1, summary_s, lambda: self.duckdb_s(all_weeks))
         self.show("a selective filter, against DuckDB", 1, lambda: self.export_s(hot, hot_rows), lambda: self.duckdb_s(hot_rows))
+        self.show(
+            "a filter that computes, against DuckDB",
+            1,
+            lambda: self.export_s(computed, computed_rows),
+            lambda: self.duckdb_s(computed_rows),
+        )
         self.show("one early hour, against all", 0.05, lambda: self.export_s([*summary, *hour(100)], one_hour), summary_s)
         self.show("the latest values again, against the first time", 0.1, second_latest_s, first_latest_s)
 
@@ -189,6 +198,7 @@ def main() -> None:
     parser.add_argument("program", help="the program tidemark")
     parser.add_argument("--readings", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--uneven", action="store_true", help="give the numbers different lengths")
     parser.add_argument("--timestamps-only", action="store_true", help="for a release without tidemark.payload")
     options = parser.parse_args()
     topics: dict[str, list[str]] = {"timestamp": []}
@@ -197,7 +207,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         broker = Broker(options.program, Path(folder))
         try:
-            comparison = Comparison(broker, list(year_of(options.readings)), options.rounds)
+            comparison = Comparison(broker, list(year_of(options.readings, options.uneven)), options.rounds)
             for topic, settings in topics.items():
                 comparison.measure_cpu(topic, settings)
             print(f"\n| a tiered year | MB downloaded | chunks | goal |\n|{' --- |' * 4}")

@@ -109,7 +109,7 @@ pub use reader::{
     StoredPlace, TopicReader, TopicReaderConfig,
 };
 #[doc(hidden)]
-pub use reader::{Damage, FetchedRecords};
+pub use reader::{Damage, FetchedRecords, LentRecord, RawRecord, Visitor};
 pub use record::{Header, Record};
 pub use retry::RetryConfig;
 pub use security::{HttpEndpoint, Login, Security, SettingError, TlsOptions};

@@ -48,8 +48,9 @@ fn after_both(bytes: &[u8], signs: [u8; 2]) -> Option<&[u8]> {
     bytes.strip_prefix(&signs).or_else(|| after(after(bytes, signs[0])?, signs[1]))
 }
 
+/// Returns the length of the value with which the bytes begin.
 #[inline(always)]
-fn value_len(bytes: &[u8]) -> Option<usize> {
+pub(crate) fn value_len(bytes: &[u8]) -> Option<usize> {
     let plain = match bytes {
         [b'"', rest @ ..] => Some(plain_text_len(rest)).filter(|len| rest.get(*len) == Some(&b'"')).map(|len| len + 2),
         [b'-', rest @ ..] => plain_number_len(rest).map(|len| len + 1),
@@ -60,7 +61,7 @@ fn value_len(bytes: &[u8]) -> Option<usize> {
 
 #[inline(never)]
 fn any_value_len(bytes: &[u8]) -> Option<usize> {
-    let mut parser = Jiter::new(bytes);
+    let mut parser = Jiter::new(Some(bytes).filter(|bytes| bytes.first() > Some(&b' '))?);
     parser.next_skip().ok()?;
     Some(parser.current_index())
 }

@@ -22,6 +22,7 @@ mod query;
 mod row;
 mod search;
 mod short_number;
+mod shortcut;
 mod summary;
 mod tally;
 pub mod time;
@@ -40,6 +41,8 @@ pub use meaning::times_between;
 pub use payload::{Decoder, bundle_proto};
 pub use query::{Query, Selected};
 pub use row::Row;
+#[doc(hidden)]
+pub use shortcut::{Shortcut, Taken};
 pub use summary::{GroupKey, Groups, Reading};
 #[doc(hidden)]
 pub use summary::{Outdated, Refusals, note_of_resets};

@@ -183,7 +183,8 @@ impl Query {
     #[must_use]
     pub fn of_rows(&self) -> Self {
         let columns = self.columns().map(|all| all.iter().map(Selected::read_back).collect());
-        Self { columns, names: Names { zone: self.names.zone.clone(), ..Names::default() }, ..Self::default() }
+        let members = self.columns.iter().flatten().map(|column| column.name.clone()).collect();
+        Self { columns, names: Names { members, zone: self.names.zone.clone(), ..Names::default() }, ..Self::default() }
     }
 
     /// Whether the query has neither a condition nor columns.

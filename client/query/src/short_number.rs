@@ -12,25 +12,30 @@ pub(crate) struct ShortNumber {
 
 impl ShortNumber {
     /// Parses digits with an optional point. A double holds them and the power of ten, so one division rounds correctly.
-    #[inline]
+    #[inline(always)]
     pub fn parse(digits: &[u8]) -> Option<Self> {
         const POWERS: [f64; 15] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
         let unsigned = digits.strip_prefix(b"-").unwrap_or(digits);
         if unsigned.len() > POWERS.len() || !unsigned.first()?.is_ascii_digit() {
             return None;
         }
-        let mut whole = 0_i64;
-        let mut point = usize::MAX;
-        for (place, byte) in unsigned.iter().enumerate() {
-            match byte.wrapping_sub(b'0') {
-                digit @ ..10 => whole = whole * 10 + i64::from(digit),
-                _ if *byte == b'.' && point == usize::MAX => point = place,
-                _ => return None,
+        let first = unsigned.split_first_chunk().and_then(|(word, rest)| Some((eight_digits(*word)?, rest)));
+        let mut whole = first.map_or(0, |(whole, _)| whole);
+        let rest = add_digits(&mut whole, first.map_or(unsigned, |(_, rest)| rest));
+        let size = match rest {
+            [] => whole as f64,
+            [b'.', decimals @ ..] if add_digits(&mut whole, decimals).is_empty() => {
+                whole as f64 / POWERS[decimals.len()]
             }
-        }
-        let decimals = (unsigned.len() - 1).checked_sub(point);
-        let size = decimals.map_or(whole as f64, |count| whole as f64 / POWERS[count]);
-        Some(Self { double: if unsigned.len() < digits.len() { -size } else { size }, is_integer: decimals.is_none() })
+            _ => return None,
+        };
+        Some(Self { double: if unsigned.len() < digits.len() { -size } else { size }, is_integer: rest.is_empty() })
+    }
+
+    /// Takes JSON. The inner `None` stands for `null`, and the outer one for anything else that is no short number.
+    #[inline(always)]
+    pub fn or_null(json: &[u8]) -> Option<Option<Self>> {
+        if json.starts_with(b"n") { Some(None) } else { Self::parse(json).map(Some) }
     }
 
     #[inline]
@@ -57,5 +62,44 @@ impl ShortNumber {
     #[inline]
     pub fn value(self) -> Value<'static> {
         if self.is_integer { Value::Integer(self.double as i64) } else { Value::Double(self.double) }
+    }
+}
+
+/// Appends the leading digits to a number, and returns what follows them.
+#[inline(always)]
+fn add_digits<'a>(number: &mut i64, mut bytes: &'a [u8]) -> &'a [u8] {
+    while let [digit @ b'0'..=b'9', rest @ ..] = bytes {
+        *number = *number * 10 + i64::from(digit - b'0');
+        bytes = rest;
+    }
+    bytes
+}
+
+/// Converts eight bytes at once if all are digits, as at the start of a time. Each step joins neighbours.
+#[inline]
+fn eight_digits(bytes: [u8; 8]) -> Option<i64> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let digits = u64::from_le_bytes(bytes) ^ (ONES * u64::from(b'0'));
+    if (digits.wrapping_add(ONES * (0x80 - 10)) | digits) & ONES << 7 != 0 {
+        return None;
+    }
+    let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
+    Some((fours.wrapping_mul(10_000).wrapping_add(fours >> 32) & 0xffff_ffff) as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_is_the_nearest_double(text in r"-?[0-9]{1,16}(\.[0-9]{1,14})?[e:/]?") {
+            let expected = text.parse().ok().filter(|_| text.trim_start_matches('-').len() <= 15);
+            let found = ShortNumber::parse(text.as_bytes()).map(|number| (number.double, number.is_integer));
+            prop_assert_eq!(found, expected.map(|double| (double, !text.contains('.'))));
+        }
     }
 }

@@ -55,10 +55,16 @@ impl Tally {
     #[inline]
     pub fn add(&mut self, row: &Row<'_>) {
         let (asked, found) = row.paths.get();
-        (self.asked, self.found) = (self.asked | asked, self.found | found);
+        self.add_paths(asked, found);
         if row.is_cut.get() || row.is_unreadable.get() || row.remarks.get() != 0 {
             self.count(row);
         }
+    }
+
+    #[inline]
+    pub(crate) fn add_paths(&mut self, asked: u64, found: u64) {
+        self.asked |= asked;
+        self.found |= found;
     }
 
     fn count(&mut self, row: &Row<'_>) {

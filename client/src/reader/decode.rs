@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use tidemark_record::{BatchDecoder, BatchHeader, RecordHead, Records, inflate::INFLATED_BYTES_MAX};
 
-use super::Batch;
+use super::{Batch, LentRecord, RawRecord, lent::Whole};
 use crate::record::{Header, Record};
 
 /// A limit on the decompressed size of a batch for callers that do not keep its records. It bounds their work.
@@ -86,23 +86,23 @@ impl BatchRecords {
         &mut self,
         offsets: &Range<i64>,
         timestamps: Option<&Range<i64>>,
-        mut visit: impl FnMut(&Record) -> bool,
+        mut visit: impl FnMut(LentRecord<'_>) -> bool,
     ) -> Lent {
         const HEADERS_MAX: usize = 1024;
         let header = self.header;
         let mut lent = Lent::default();
-        let mut shown = Record { offset: 0, timestamp_ms: 0, key: None, value: None, headers: Vec::new() };
-        lent.bytes = self.decoder.pass_while(|bytes, record| {
-            shown.offset = header.base_offset.saturating_add(record.offset_delta.into());
-            if lent.is_stopped || shown.offset >= offsets.end || record.headers_count() > HEADERS_MAX {
+        let mut room = Record { offset: 0, timestamp_ms: 0, key: None, value: None, headers: Vec::new() };
+        lent.bytes = self.decoder.pass_while(|bytes, stored| {
+            let offset = header.base_offset.saturating_add(stored.offset_delta.into());
+            if lent.is_stopped || offset >= offsets.end || stored.headers_count() > HEADERS_MAX {
                 return false;
             }
-            lent.next_offset = lent.next_offset.max(shown.offset + 1);
-            shown.timestamp_ms = header.timestamp_of(record.timestamp_delta);
-            lent.has_later_record |= timestamps.is_some_and(|wanted| shown.timestamp_ms >= wanted.end);
-            if shown.offset >= offsets.start && timestamps.is_none_or(|wanted| wanted.contains(&shown.timestamp_ms)) {
-                shown.set_content(bytes, record);
-                lent.is_stopped = !visit(&shown);
+            lent.next_offset = lent.next_offset.max(offset + 1);
+            let timestamp_ms = header.timestamp_of(stored.timestamp_delta);
+            lent.has_later_record |= timestamps.is_some_and(|wanted| timestamp_ms >= wanted.end);
+            if offset >= offsets.start && timestamps.is_none_or(|wanted| wanted.contains(&timestamp_ms)) {
+                let raw = RawRecord { offset, timestamp_ms, key: stored.key, value: stored.value };
+                lent.is_stopped = !visit(LentRecord { raw, whole: Whole::Stored(stored, bytes, &mut room) });
             }
             true
         });

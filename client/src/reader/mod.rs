@@ -17,6 +17,7 @@ mod fetch;
 mod fetched;
 mod history;
 mod leader;
+mod lent;
 mod limits;
 mod missed;
 #[cfg(test)]
@@ -41,6 +42,8 @@ use fetch::{FetchPosition, fetch_from};
 pub use fetched::{Batch, Fetched};
 #[doc(hidden)]
 pub use fetched::{Damage, FetchedRecords};
+#[doc(hidden)]
+pub use lent::{LentRecord, RawRecord, Visitor};
 pub use limits::FetchLimits;
 pub use missed::{MissCause, Missed};
 pub use reader::{Reader, ReaderConfig, Start};

@@ -167,6 +167,7 @@ impl Export {
                         !held.is_full()
                     })
                     .await;
+                held.dropped = source.dropped();
                 self.is_read = !stepped?;
             }
             State::Writing(writer, held) if !held.is_empty() => {

@@ -31,7 +31,9 @@ pub(crate) struct Held {
     pub samples: Samples,
     pub rows: VecDeque<Kept>,
     bytes: usize,
+    /// The records that it has got, and those that its source has dropped.
     records: u64,
+    pub dropped: u64,
     rows_min: u64,
     records_max: u64,
 }
@@ -45,6 +47,7 @@ impl Held {
             rows: VecDeque::new(),
             bytes: 0,
             records: 0,
+            dropped: 0,
             rows_min: config.sample,
             // Who asks for a small sample wants no columns from other records.
             records_max: if config.sample < ExportConfig::default().sample { 0 } else { RECORDS_MAX },
@@ -79,6 +82,7 @@ impl Held {
     }
 
     pub fn is_full(&self) -> bool {
-        self.bytes >= BYTES_MAX || self.records >= self.records_max && self.rows.len() as u64 >= self.rows_min
+        self.bytes >= BYTES_MAX
+            || self.records + self.dropped >= self.records_max && self.rows.len() as u64 >= self.rows_min
     }
 }

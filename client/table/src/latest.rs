@@ -10,7 +10,8 @@ use std::{
 };
 
 use tidemark_client::{
-    Bound, Client, Isolation, Order, ReadError, Record, TopicReaderConfig, wire::wanted_records::WantedRecords,
+    Bound, Client, Isolation, LentRecord, Order, ReadError, Record, TopicReaderConfig,
+    wire::wanted_records::WantedRecords,
 };
 use tidemark_query::RecordFilter;
 
@@ -143,7 +144,8 @@ impl ByTime {
         let place = (part.topic.as_str(), part.partition);
         let lends = self.is_choosing && self.filter.decoder().is_none();
         let mut keyless = None;
-        let mut visit = |record: &Record| {
+        let mut visit = |lent: LentRecord<'_>| {
+            let record = lent.into_record();
             keyless = self.choose(record, self.filter.time_of_decoded(place, record));
             keyless.is_none()
         };

@@ -18,6 +18,7 @@ impl OlderRecords {
     }
 
     /// Counts a record if it is older. `place` has its topic, partition and offset.
+    #[inline]
     pub fn check(&mut self, place: (&str, i32, i64), timestamp_ms: i64) {
         if (0..self.from_ms).contains(&timestamp_ms) {
             self.count.add(place, "");

@@ -11,7 +11,7 @@ use crate::{ExportConfig, ExportError, Part, Shape, TableRange, fields::Sample, 
 /// The fewest records at each end of a partition, however many partitions share the sample.
 const RECORDS_MIN: u64 = 10;
 /// The most records that are sampled although they do not match.
-const OTHERS_MAX: u64 = 100;
+pub(crate) const OTHERS_MAX: u64 = 100;
 /// A glance reads this many times the records that it wants, or a part of the offsets if that is more.
 const GLANCE_FACTOR: u64 = 5;
 const GLANCE_PARTS: u64 = 100;

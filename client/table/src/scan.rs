@@ -3,16 +3,13 @@
 use std::ops::Range;
 
 use tidemark_client::{
-    Bound, Client, Cursor, Event, Missed, Next, Order, ReadError, Record, TopicReader, TopicReaderConfig,
+    Bound, Client, Cursor, Event, Missed, Next, Order, ReadError, Record, TopicReader, TopicReaderConfig, Visitor,
 };
 
 use crate::{ExportConfig, ExportError, Part, TableRange, latest::Latest};
 
 const MEMORY_BYTES: usize = 4 << 20;
 const FETCH_BYTES: usize = 1 << 20;
-
-/// Borrows a record, and returns whether it wants the next one now.
-pub(crate) type Visitor<'a> = dyn FnMut(&Record) -> bool + Send + 'a;
 
 /// One step of a scan.
 pub(crate) enum Found {
@@ -62,17 +59,17 @@ impl Pass {
 
     /// `visit` gets most records of a forward pass, in place of the result.
     pub async fn next(&mut self, visit: Option<&mut Visitor<'_>>) -> Result<Option<Found>, ReadError> {
-        let is_outside =
-            |record: &Record| self.timestamps.as_ref().is_some_and(|wanted| !wanted.contains(&record.timestamp_ms));
+        let is_outside = |ms| self.timestamps.as_ref().is_some_and(|wanted| !wanted.contains(&ms));
         if self.reader.peek() == Next::Unknown {
             match visit {
-                Some(visit) => self.reader.lend(&mut |record| is_outside(record) || visit(record)).await?,
+                Some(visit) if self.timestamps.is_none() => self.reader.lend(&mut *visit).await?,
+                Some(visit) => self.reader.lend(&mut |lent| is_outside(lent.raw.timestamp_ms) || visit(lent)).await?,
                 None => self.reader.load().await?,
             }
             return Ok(Some(Found::Skipped));
         }
         Ok(self.reader.next().await?.map(|event| match event {
-            Event::Record(_, record) if is_outside(&record) => Found::Skipped,
+            Event::Record(_, record) if is_outside(record.timestamp_ms) => Found::Skipped,
             Event::Record(_, record) => Found::Record(record),
             Event::Missed(missed) => Found::Missed(missed),
         }))

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidemark_client::{Client, Record};
-use tidemark_query::{AvroSchema, Decoder, Query, RecordFilter, Row};
+use tidemark_client::{Client, LentRecord, Record};
+use tidemark_query::{AvroSchema, Decoder, Query, RecordFilter, Row, Shortcut};
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Report, Summaries, SummaryStep, TableRange,
+    sample::OTHERS_MAX,
     scan::{Found, Scan},
 };
 
@@ -51,6 +52,9 @@ pub(crate) struct Source {
     part: usize,
     offsets_read: u64,
     scan: Option<Scan>,
+    shortcut: Option<Shortcut>,
+    /// The records that a shortcut has excluded. The first become entries all the same, because a sample wants some.
+    excluded: u64,
 }
 
 impl Source {
@@ -61,7 +65,19 @@ impl Source {
         let mut unnesting =
             (config.query.changes_rows() && !is_summary).then(|| RecordFilter::new(config.query.clone(), None));
         unnesting.iter_mut().for_each(|filter| filter.select_times(range.payload_times.clone()));
-        Self { client, config, range, decoder, unnesting, summaries, part: 0, offsets_read: 0, scan: None }
+        Self {
+            client,
+            config,
+            range,
+            decoder,
+            unnesting,
+            summaries,
+            part: 0,
+            offsets_read: 0,
+            scan: None,
+            shortcut: None,
+            excluded: 0,
+        }
     }
 
     pub fn offsets_read(&self) -> u64 {
@@ -71,6 +87,11 @@ impl Source {
         let current = self.scan.as_ref().zip(self.range.parts.get(self.part));
         self.offsets_read
             + current.map_or(0, |(scan, part)| part.offsets().saturating_sub(scan.reader().offsets_left()))
+    }
+
+    /// Returns how many records have not become entries, because they do not match.
+    pub fn dropped(&self) -> u64 {
+        self.excluded.saturating_sub(OTHERS_MAX)
     }
 
     /// Returns the part that is being read, and those after it.
@@ -99,15 +120,25 @@ impl Source {
         let found = match &mut self.scan {
             Some(scan) => {
                 let lends = self.decoder.is_none() && self.unnesting.is_none();
-                let mut visit = |record: &Record| {
+                let mut visit = |lent: LentRecord<'_>| {
+                    let is_excluded = self.shortcut.as_mut().is_some_and(|shortcut| shortcut.excludes(&lent.raw));
+                    self.excluded += u64::from(is_excluded);
+                    if is_excluded && self.excluded > OTHERS_MAX {
+                        return true;
+                    }
+                    let record = lent.into_record();
                     sink(&self.range, Entry { part: index, record, original: None, schema: None }, report)
                 };
-                scan.next(&self.client, (&self.config, &self.range, part), if lends { Some(&mut visit) } else { None })
-                    .await?
+                let terms = (&self.config, &self.range, part);
+                let found = scan.next(&self.client, terms, if lends { Some(&mut visit) } else { None }).await;
+                self.shortcut.iter().for_each(|shortcut| shortcut.add_to(&mut report.tally));
+                found?
             }
             None if part.start.offset == part.end => None,
             None => {
                 self.scan = Some(Box::pin(Scan::open(&self.client, &self.config, &self.range, part)).await?);
+                let place = (part.topic.as_str(), part.partition);
+                self.shortcut = Shortcut::new(&self.config.query, place, self.range.payload_times.as_ref());
                 return Ok(true);
             }
         };

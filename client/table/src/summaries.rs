@@ -8,8 +8,8 @@ use std::{
     sync::Arc,
 };
 
-use tidemark_client::{Bound, Client, MissCause, Position, Record};
-use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, Refusals, note_of_resets};
+use tidemark_client::{Bound, Client, LentRecord, MissCause, Position, Record};
+use tidemark_query::{GroupKey, Groups, Outdated, RecordFilter, Refusals, Shortcut, note_of_resets};
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
@@ -44,6 +44,7 @@ pub struct Summaries {
     /// What the pass may still have to read, with the earliest window last. The first pass reads whole parts.
     unread: Vec<(i64, BlockId)>,
     scan: Option<(usize, Part, Scan)>,
+    shortcut: Option<Box<Shortcut>>,
     /// The search for the readings from which the counters of this pass count, until it has ended.
     earlier: Option<Box<Earlier>>,
     /// The counters whose last reading is in a corrected row, so that the row of their next one is wanted too.
@@ -67,6 +68,7 @@ impl Summaries {
             blocks: BTreeMap::new(),
             unread: filled.rev().map(|(index, _)| (i64::MIN, (index, 0))).collect(),
             scan: None,
+            shortcut: None,
             earlier: Earlier::new(&client, &config, &range),
             unsettled: BTreeSet::new(),
             refusals: Refusals::default(),
@@ -91,7 +93,12 @@ impl Summaries {
     /// Goes on with the range that follows the one that has ended.
     pub(crate) fn continue_in(self, range: TableRange) -> Self {
         let next = Self::new(self.client, self.config, range);
-        Self { rows: Rows { from: None, to: None, ..self.rows }, unsettled: self.unsettled, refusals: self.refusals, ..next }
+        Self {
+            rows: Rows { from: None, to: None, ..self.rows },
+            unsettled: self.unsettled,
+            refusals: self.refusals,
+            ..next
+        }
     }
 
     fn wants_first_row(&mut self) -> bool {
@@ -134,6 +141,8 @@ impl Summaries {
                 part.end = part.end.min(start.saturating_add(self.block_offsets));
             }
             let scan = Scan::open(&self.client, &self.config, &self.range, &part).await?;
+            let place = (part.topic.as_str(), part.partition);
+            self.shortcut = Shortcut::new(&self.config.query, place, self.range.payload_times.as_ref()).map(Box::new);
             self.scan = Some((id.0, part, scan));
         } else if let Some(earlier) = &mut self.earlier {
             if !Box::pin(earlier.step(&self.client, &self.config, &self.range, &mut self.rows)).await? {
@@ -185,7 +194,7 @@ impl Summaries {
     }
 
     async fn read(&mut self, report: &mut Report) -> Result<(), ExportError> {
-        let Self { client, config, range, filter, rows, block_offsets, blocks, .. } = self;
+        let Self { client, config, range, filter, rows, block_offsets, blocks, shortcut, .. } = self;
         let Some((index, part, scan)) = &mut self.scan else { return Ok(()) };
         let is_first = rows.from.is_none();
         let lends = filter.decoder().is_none();
@@ -199,8 +208,11 @@ impl Summaries {
             block: None,
             older: checks_age.then_some(&mut older),
         };
-        let mut visit = |record: &Record| {
-            filter.summarize_decoded((&part.topic, part.partition), record, adder.of(record));
+        let mut visit = |lent: LentRecord<'_>| {
+            if shortcut.as_mut().is_none_or(|shortcut| !adder.take(shortcut, &lent.raw)) {
+                let record = lent.into_record();
+                filter.summarize_decoded((&part.topic, part.partition), record, adder.of(record));
+            }
             true
         };
         let mut found = scan.next(client, (config, range, part), if lends { Some(&mut visit) } else { None }).await;
@@ -210,6 +222,7 @@ impl Summaries {
             found = Err(error.into());
         }
         adder.file_block();
+        shortcut.iter().for_each(|shortcut| shortcut.add_to(&mut filter.tally));
         range.older = older;
         match found? {
             Some(Found::Missed(missed)) if is_first || missed.cause != MissCause::Gap => {

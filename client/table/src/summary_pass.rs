@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tidemark_client::Record;
-use tidemark_query::{GroupKey, Groups, Outdated, Reading};
+use tidemark_client::{RawRecord, Record};
+use tidemark_query::{GroupKey, Groups, Outdated, Reading, Shortcut, Taken};
 
 use crate::{OlderRecords, Part};
 
@@ -74,12 +74,7 @@ impl Adder<'_> {
     pub fn of(&mut self, record: &Record) -> impl FnMut(Reading<'_, '_>) {
         let offset = record.offset;
         let timestamp_ms = record.timestamp_ms;
-        if self.block.as_ref().is_none_or(|(start, _)| !(*start..start + self.block_offsets).contains(&offset)) {
-            self.file_block();
-            let number = offset / self.block_offsets;
-            let known = self.blocks.remove(&(self.part.0, number));
-            self.block = Some((number * self.block_offsets, known.unwrap_or(Block { waiting: None, taken: i64::MIN })));
-        }
+        self.enter_block(offset);
         let mut older = self.older.as_deref_mut();
         let part = self.part.1;
         let rows = &mut *self.rows;
@@ -91,6 +86,29 @@ impl Adder<'_> {
             if let Some((_, block)) = block {
                 rows.add(reading, block);
             }
+        }
+    }
+
+    /// Returns whether the shortcut has handled a record. It adds only to rows that this pass has taken.
+    #[inline]
+    pub fn take(&mut self, shortcut: &mut Shortcut, record: &RawRecord<'_>) -> bool {
+        let taken = shortcut.summarize(record, &mut self.rows.groups);
+        if let Some(Taken::Added(start_ms)) = taken {
+            self.enter_block(record.offset);
+            self.block.iter_mut().for_each(|(_, block)| block.taken = block.taken.max(start_ms));
+            let place = (self.part.1.topic.as_str(), self.part.1.partition, record.offset);
+            self.older.iter_mut().for_each(|older| older.check(place, record.timestamp_ms));
+        }
+        taken.is_some()
+    }
+
+    #[inline]
+    fn enter_block(&mut self, offset: i64) {
+        if self.block.as_ref().is_none_or(|(start, _)| !(*start..start + self.block_offsets).contains(&offset)) {
+            self.file_block();
+            let number = offset / self.block_offsets;
+            let known = self.blocks.remove(&(self.part.0, number));
+            self.block = Some((number * self.block_offsets, known.unwrap_or(Block { waiting: None, taken: i64::MIN })));
         }
     }
 

@@ -10,6 +10,7 @@ mod keys;
 mod lexer;
 mod parser;
 mod selector;
+mod simple;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -21,4 +22,5 @@ pub(crate) use grouping::Grouping;
 pub(crate) use parser::{Array, Names, Parser};
 pub use parser::{COLUMNS_MAX, TEXT_BYTES_MAX};
 pub use selector::Selector;
+pub(crate) use simple::{Comparison, NamedMember, Simple};
 pub(crate) use times::{ALL_TIMES, common_times};

@@ -76,13 +76,17 @@ pub(super) fn number_of(operand: &Value<'_>, column: &Column, row: &Row<'_>) -> 
     })
 }
 
+#[inline]
+pub(super) fn needs_no_escape(text: &[u8]) -> bool {
+    text.iter().all(|byte| *byte >= b' ' && *byte != b'"' && *byte != b'\\')
+}
+
 /// Appends the JSON of a value, unless that is too long to keep.
 #[inline]
 pub(super) fn store(out: &mut impl Write, row: &Row<'_>, value: &Value<'_>) -> Option<()> {
-    let needs_no_escape = |text: &str| text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
     match value {
         Value::Digits(digits) if digits.len() <= VALUE_BYTES_MAX => out.write_str(digits).ok(),
-        Value::Text(text) if text.len() + 2 <= VALUE_BYTES_MAX && needs_no_escape(text) => {
+        Value::Text(text) if text.len() + 2 <= VALUE_BYTES_MAX && needs_no_escape(text.as_bytes()) => {
             out.write_char('"').ok()?;
             out.write_str(text).ok()?;
             out.write_char('"').ok()
@@ -123,6 +127,35 @@ impl Aggregate {
             _ => return false,
         }
         true
+    }
+
+    /// Adds a short number to `MIN`, `MAX`, `FIRST` or `LAST`, unless that could change the memory or need a note. Adding it
+    /// again later changes nothing.
+    #[inline]
+    pub fn offer(&mut self, function: Function, number: ShortNumber, digits: &[u8], place: Place) -> Option<()> {
+        let Self::Chosen(json, known_place, known) = self else { return None };
+        let double = match function {
+            Function::Min if number.double > *known => return Some(()),
+            Function::Max if number.double < *known => return Some(()),
+            Function::First if place >= *known_place => return Some(()),
+            Function::Last if place < *known_place => return Some(()),
+            Function::First | Function::Last if !json.is_heap_allocated() => unknown(),
+            // A longer number can differ from another with the same double.
+            _ if known.is_nan() || json.len() > f64::DIGITS as usize => return None,
+            _ if number.double == *known => return Some(()),
+            _ => number.double,
+        };
+        *self = Self::Chosen(CompactString::from_utf8(digits).ok()?, place, double);
+        Some(())
+    }
+
+    /// Adds a short number to `COUNT`, `SUM` or `AVG`.
+    #[inline]
+    pub fn total(&mut self, function: Function, number: ShortNumber) {
+        if let Self::Empty = self {
+            *self = if function == Function::Count { Self::Count(0) } else { Self::Sum(0, 0, None) };
+        }
+        self.add_in_place(function, number);
     }
 
     /// Adds a value that is not null to anything but a counter.

@@ -11,7 +11,7 @@ use super::{
     aggregate::{Aggregate, number_of},
     counters::{CounterId, LastReadings, Point},
     refusals::Stretch,
-    rows::Rows,
+    rows::{Rows, Wanted},
 };
 use crate::{Query, Row, Type, Value, filter::json_header, json, row::Remark};
 
@@ -119,7 +119,7 @@ impl Groups {
     /// Adds a reading to its row.
     #[inline]
     pub fn add(&mut self, reading: Reading<'_, '_>) {
-        let Some(cells) = self.rows.get_mut(&reading.key) else { return self.add_row(reading) };
+        let Some(cells) = self.rows.get_mut(Wanted::of(&reading.key)) else { return self.add_row(reading) };
         let mut short = None;
         for (number, (cell, column)) in cells.iter_mut().zip(&reading.plan.aggregates).enumerate() {
             if !column.repeats_operand {
@@ -131,6 +131,12 @@ impl Groups {
                 self.bytes += cell.bytes();
             }
         }
+    }
+
+    /// The caller must not change the memory of the cells.
+    #[inline]
+    pub(super) fn cells_mut(&mut self, key: Wanted<'_>) -> Option<&mut [Aggregate]> {
+        self.rows.get_mut(key).map(|cells| &mut **cells)
     }
 
     #[cold]

@@ -14,6 +14,7 @@ mod plan;
 mod quantiles;
 mod refusals;
 mod rows;
+mod simple_plan;
 mod spans;
 #[cfg(test)]
 mod tests;
@@ -25,4 +26,5 @@ pub use groups::{GroupKey, Groups, Reading};
 pub use outdated::Outdated;
 pub(crate) use plan::{Column, Plan, Scratch};
 pub use refusals::Refusals;
+pub(crate) use simple_plan::SimplePlan;
 pub(crate) use windows::{Clocks, Stored, Windows};

@@ -14,7 +14,7 @@ use crate::{
 const GRACE_MAX: Duration = Duration::from_secs(366 * 86_400);
 const GRACE_DEFAULT: Duration = Duration::from_secs(10);
 /// The years 0 to 9999, which RFC 3339 can write.
-const TIMES: Range<i64> = -62_167_219_200_000..253_402_300_800_000;
+pub(super) const TIMES: Range<i64> = -62_167_219_200_000..253_402_300_800_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {

@@ -11,10 +11,10 @@ use tokio::{
 use super::{
     Bound, Next, Order, TopicReader,
     lane::{Lane, State},
-    scan::{Step, Visitor},
+    scan::Step,
 };
 use crate::{
-    FetchLimits, ReadError,
+    FetchLimits, ReadError, Visitor,
     reader::{SharedReads, batches::FetchKind, fetch::Wanted},
 };
 

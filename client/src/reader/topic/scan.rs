@@ -7,7 +7,7 @@ use tidemark_record::{Compression, decoder::PIECE_BYTES};
 
 use super::Event;
 use crate::{
-    Batch, Fetched, Header, Missed, Position, Record, STREAMED_BATCH_BYTES_MAX,
+    Batch, Fetched, Header, LentRecord, Missed, Position, STREAMED_BATCH_BYTES_MAX, Visitor,
     reader::decode::{BatchRecords, Upcoming},
 };
 
@@ -22,9 +22,6 @@ pub(super) struct Item {
     pub position: Position,
     pub bytes: usize,
 }
-
-/// Borrows a record, and returns whether it wants the next one now.
-pub type Visitor<'a> = dyn FnMut(&Record) -> bool + Send + 'a;
 
 /// The terms of one step of decoding.
 pub(super) struct Step<'a, 'v> {
@@ -148,7 +145,7 @@ impl Scan {
                 records.skip(&upcoming).map_err(damage)?;
             } else if let Some(visit) = &mut step.visit {
                 // This record lies across the end of what was decompressed.
-                if !visit(&records.take(&upcoming, |bytes| bytes).map_err(damage)?) {
+                if !visit(LentRecord::of(&records.take(&upcoming, |bytes| bytes).map_err(damage)?)) {
                     step.work = WORK_BYTES_MAX;
                 }
             } else if upcoming.bytes() + size_of::<Item>() > step.room && !step.takes_first {
