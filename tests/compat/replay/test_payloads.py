@@ -146,5 +146,7 @@ def test_a_member_of_a_template_is_selected_by_its_name():
     payload = sparkplug._protobuf.Payload(timestamp=AT_MS)
     motor = payload.metrics.add(name="Motor 1", datatype=19).template_value
     motor.metrics.add(name="rpm", datatype=2, int_value=2**32 - 18)
+    motor.parameters.add(name="poles", type=1, int_value=4)
     write("templates", [("spBv1.0/plant/NBIRTH/line", payload.SerializeToString())])
     assert rows("templates", "--payload", "sparkplug", "--select", "METRIC('Motor 1/rpm')") == [(-18,)]
+    assert rows("templates", "--payload", "sparkplug", "--select", "value.metrics[0].parameters.poles") == [(4,)]

@@ -8,7 +8,7 @@ use tidemark_client::Record;
 
 use super::{
     birth::Birth,
-    sparkplug_messages::{DataSet, List, Metric, Payload, Properties, Property, Scalar, Template},
+    sparkplug_messages::{DataSet, List, Metric, Parameter, Payload, Properties, Property, Scalar, Setting, Template},
     values::{self, Decoded, PAYLOAD_BYTES_MAX},
 };
 
@@ -151,8 +151,11 @@ impl Metrics<'_> {
         out.name("value")?;
         match (metric.template, metric.data_set, metric.bytes) {
             _ if metric.is_null == Some(true) || bits.is_some() => out.write(&())?,
-            (Some(template), ..) => Metrics { birth: self.birth, timestamp, parent: &path, depth }
-                .write(out, nested::<Template>(template, depth)?.metrics)?,
+            (Some(template), ..) => {
+                let Template { metrics, parameters } = nested(template, depth)?;
+                Metrics { birth: self.birth, timestamp, parent: &path, depth }.write(out, metrics)?;
+                write_parameters(out, parameters)?;
+            }
             (_, Some(data_set), _) => write_rows(out, nested(data_set, depth)?)?,
             (.., Some(bytes)) => write_array(out, &bytes, datatype.unwrap_or(0).wrapping_sub(ARRAY_OF))?,
             _ => write_scalar(out, Scalar { int, long, float, double, boolean, text }, datatype)?,
@@ -177,15 +180,32 @@ fn write_rows(out: &mut Decoded, DataSet { columns, types, rows }: DataSet) -> R
 fn write_properties(out: &mut Decoded, data: Bytes, depth: usize) -> Result<(), String> {
     let Properties { keys, values } = nested(data, depth)?;
     out.list(b"{}", keys.iter().zip(values), |out, (key, value)| {
-        let Property { datatype, int, long, float, double, boolean, text, set, sets } = nested(value, depth)?;
+        let Property { datatype, set, sets } = nested(value.clone(), depth)?;
         match (out.name(key)?, set, sets) {
             (out, Some(set), _) => write_properties(out, set, depth + 1),
             (out, _, Some(sets)) => {
                 out.list(b"[]", nested::<List>(sets, depth)?.items, |out, set| write_properties(out, set, depth + 1))
             }
-            (out, ..) => write_scalar(out, Scalar { int, long, float, double, boolean, text }, datatype),
+            (out, ..) => write_setting(out, value, datatype),
         }
     })
+}
+
+/// Adds a member to the metric of a template that has parameters.
+fn write_parameters(out: &mut Decoded, parameters: Vec<Bytes>) -> Result<(), String> {
+    if parameters.is_empty() {
+        return Ok(());
+    }
+    out.json.push(b',');
+    out.name("parameters")?.list(b"{}", parameters, |out, data| {
+        let Parameter { name, datatype } = nested(data.clone(), 0)?;
+        write_setting(out.name(&name)?, data, datatype)
+    })
+}
+
+fn write_setting(out: &mut Decoded, data: Bytes, datatype: Option<u32>) -> Result<(), String> {
+    let Setting { int, long, float, double, boolean, text } = nested(data, 0)?;
+    write_scalar(out, Scalar { int, long, float, double, boolean, text }, datatype)
 }
 
 /// Bytes stay bytes unless they are a whole array of this type.

@@ -57,6 +57,17 @@ pub(super) struct Metric {
 pub(super) struct Template {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub metrics: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub parameters: Vec<Bytes>,
+}
+
+/// What a parameter of a template has besides its [`Setting`].
+#[derive(Message)]
+pub(super) struct Parameter {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(uint32, optional, tag = "2")]
+    pub datatype: Option<u32>,
 }
 
 #[derive(Message)]
@@ -101,10 +112,20 @@ pub(super) struct Properties {
     pub values: Vec<Bytes>,
 }
 
+/// What a property has besides its [`Setting`].
 #[derive(Message)]
 pub(super) struct Property {
     #[prost(uint32, optional, tag = "1")]
     pub datatype: Option<u32>,
+    #[prost(bytes = "bytes", optional, tag = "9")]
+    pub set: Option<Bytes>,
+    #[prost(bytes = "bytes", optional, tag = "10")]
+    pub sets: Option<Bytes>,
+}
+
+/// The value in a property or a parameter.
+#[derive(Message)]
+pub(super) struct Setting {
     #[prost(uint64, optional, tag = "3")]
     pub int: Option<u64>,
     #[prost(uint64, optional, tag = "4")]
@@ -117,8 +138,4 @@ pub(super) struct Property {
     pub boolean: Option<bool>,
     #[prost(string, optional, tag = "8")]
     pub text: Option<String>,
-    #[prost(bytes = "bytes", optional, tag = "9")]
-    pub set: Option<Bytes>,
-    #[prost(bytes = "bytes", optional, tag = "10")]
-    pub sets: Option<Bytes>,
 }
