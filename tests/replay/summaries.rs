@@ -128,3 +128,13 @@ fn a_route_on_a_copy_does_not_take_an_outage_for_silence() {
     [&then, "t"].into_iter().for_each(|arguments| sites::produce(&edge, arguments, "2"));
     await_output(&core, "consume u", r#""count":2"#);
 }
+
+#[test]
+fn a_summary_says_that_nothing_matches_only_if_that_is_so() {
+    let broker = with_lines(1, "a:{\"t\":1}\na:{\"t\":7}\na:{\"t\":7}\n");
+    for (limit, count) in [(5, 2), (9, 0)] {
+        let done = run(&broker, &format!(r#"export t --where "value.t > {limit}" --select "COUNT(*) AS n""#));
+        assert_eq!(done.err.contains("no record matches"), count == 0, "{}", done.err);
+        assert_eq!(done.success().lines().nth(1), Some(&*format!("{count},")));
+    }
+}

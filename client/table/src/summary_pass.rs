@@ -94,6 +94,7 @@ impl Adder<'_> {
     pub fn take(&mut self, shortcut: &mut Shortcut, record: &RawRecord<'_>) -> bool {
         let taken = shortcut.summarize(record, &mut self.rows.groups);
         if let Some(Taken::Added(start_ms)) = taken {
+            self.rows.has_readings = true;
             self.enter_block(record.offset);
             self.block.iter_mut().for_each(|(_, block)| block.taken = block.taken.max(start_ms));
             let place = (self.part.1.topic.as_str(), self.part.1.partition, record.offset);
