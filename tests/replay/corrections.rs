@@ -123,6 +123,28 @@ fn a_refused_correction_takes_no_rise_out_of_the_sum() {
 }
 
 #[test]
+fn corrections_resume_for_a_counter_with_a_late_reading_in_every_window() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let send = |all: &[i64]| write(&broker, "t", &String::from_iter(all.iter().map(|at| minutes("a", *at..at + 1))));
+    let await_row = |row: &str| await_output(&broker, "consume u --read-committed", row);
+    send(&[0, 10, 20, 30]);
+    run(&broker, &format!("route add r --from t --to u {} --grace 100ms --late correct", SUMS.replace("1h", "10m")))
+        .success();
+    await_row(r#""last":30"#);
+    delete_below(&broker, "t", 0, 2);
+    for (late, lost) in [(25, 1), (35, 2)] {
+        send(&[late]);
+        await_output(&broker, "route list --json", &format!(r#""late_records":{lost},"#));
+        send(&[late + 15]);
+        await_row(&format!(r#""last":{}"#, late + 15));
+    }
+    send(&[45]);
+    await_row(r#""n":2,"last":45,"kwh":15.0"#);
+    await_row(r#""n":1,"last":50,"kwh":5.0"#);
+}
+
+#[test]
 fn a_route_that_continues_another_loses_no_rise() {
     for settings in [NAMED, "-c retention.ms=-1"] {
         let broker = program::broker().start();

@@ -105,7 +105,7 @@ impl Summaries {
         let Some(((only, _), key)) = self.rows.only.as_ref().zip(self.rows.groups.first_key()) else { return true };
         let follows_correction = self.rows.groups.first_counters().filter(|id| self.unsettled.remove(id)).count() > 0;
         let is_outdated = only.contains(key);
-        if (is_outdated || follows_correction) && self.rows.groups.refuses_first(only, &mut self.refusals) {
+        if (is_outdated || follows_correction) && !self.rows.groups.admit_first(only, &mut self.refusals) {
             return false;
         }
         self.unsettled.extend(self.rows.groups.first_counters().filter(|_| is_outdated));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::refusals::{History, LateReadings, Refusals};
+use super::refusals::{History, KeptStart, LateReadings, Refusals};
 
 /// Identifies a counter by its topic, its key, its group and its column.
 pub(super) type CounterId = u64;
@@ -123,6 +123,9 @@ impl LastReadings {
         for (id, Series { points, .. }) in &row.all {
             let (Some(first), Some(last)) = (points.first(), points.last()) else { continue };
             let before = self.before(*id, first.0);
+            if let Some(late) = self.late.get_mut(id).filter(|late| late.refused_until_ms.is_some()) {
+                late.kept = late.kept.or(before.map(|before| KeptStart { before, row_ms: first.0 }));
+            }
             self.beginnings += u64::from(before.is_none());
             self.advance(*id, *first);
             self.advance(*id, *last);
@@ -171,11 +174,12 @@ impl LastReadings {
     }
 
     pub fn add_refusals(&mut self, refusals: &Refusals) {
-        for (id, ms) in &refusals.until_ms {
-            if let Some(late) = self.late.get_mut(id) {
-                late.refused_until_ms = late.refused_until_ms.max(Some(*ms));
-            }
-        }
+        self.late.iter_mut().for_each(|(id, late)| refusals.update(*id, late));
+    }
+
+    /// Lets the next row of a counter count from this reading, even if it has had later ones.
+    pub fn return_to(&mut self, id: CounterId, point: Point) {
+        self.points.insert(id, (point, point.0));
     }
 
     pub fn histories(&self) -> BTreeMap<CounterId, History> {
@@ -205,7 +209,7 @@ impl LastReadings {
     }
 
     pub fn bytes(&self) -> usize {
-        (self.points.len() + self.late.len()) * COUNTER_BYTES * 2 / 3
+        self.points.len() * COUNTER_BYTES * 2 / 3 + self.late.len() * COUNTER_BYTES * 4 / 3
     }
 }
 

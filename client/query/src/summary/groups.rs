@@ -195,10 +195,13 @@ impl Groups {
         self.first_stretches().map(|counter| counter.id)
     }
 
-    /// Returns whether the first row must not replace an earlier one, and adds it to `refusals` then.
+    /// Prepares the first row for replacing an earlier one. Returns false if it must not, and adds it to `refusals` then.
     #[doc(hidden)]
-    pub fn refuses_first(&self, only: &Outdated, refusals: &mut Refusals) -> bool {
-        self.first_key().is_some_and(|key| refusals.refuse(only, key, &Vec::from_iter(self.first_stretches())))
+    pub fn admit_first(&mut self, only: &Outdated, refusals: &mut Refusals) -> bool {
+        let starts =
+            self.first_key().and_then(|key| refusals.admit(only, key, &Vec::from_iter(self.first_stretches())));
+        starts.iter().flatten().for_each(|(id, point)| self.last.return_to(*id, *point));
+        starts.is_some()
     }
 
     fn first_stretches(&self) -> impl Iterator<Item = Stretch> {
