@@ -3,7 +3,7 @@
 //! `plan` is what a query asks for, `groups` holds the unfinished rows, and `aggregate` is one cell of them, for which
 //! `quantiles` and `counters` keep more than a number. `windows` decides when a row is finished while records still arrive.
 //! `outdated` lists the rows that late records have changed, `marks` tells whether the source still has their records, and
-//! `refusals` which rows of counters must stay as they are.
+//! `refusals` which rows of counters must stay as they are. `simple_plan` adds the records that take a shortcut.
 
 mod aggregate;
 mod counters;
