@@ -237,6 +237,9 @@ fn write_scalar(out: &mut Decoded, scalar: Scalar, datatype: Option<u32>) -> Res
         let value = float.map(values::float).or(double.map(values::double)).or(boolean.map(Value::from));
         return out.write(&value.unwrap_or_else(|| text.into()));
     };
+    if datatype.is_none() {
+        out.lack.get_or_insert_with(|| format!("the integer {bits} has no type, so its sign is unknown"));
+    }
     let number = integer(bits, datatype).unwrap_or_else(|number| {
         out.lack.get_or_insert_with(|| format!("the integer {number} does not fit its type"));
         number.into()
@@ -282,5 +285,8 @@ mod tests {
             write_scalar(&mut out, Scalar { int: Some(bits), ..Scalar::default() }, Some(of)).unwrap();
             assert!(out.json == text.as_bytes() && out.lack.is_some(), "{text}");
         }
+        let mut out = Decoded::default();
+        write_scalar(&mut out, Scalar { int: Some(0xffff_fff8), ..Scalar::default() }, None).unwrap();
+        assert!(out.lack.is_some_and(|lack| lack.contains("no type")));
     }
 }
