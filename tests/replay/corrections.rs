@@ -145,6 +145,21 @@ fn corrections_resume_for_a_counter_with_a_late_reading_in_every_window() {
 }
 
 #[test]
+fn a_refused_row_counts_once_although_the_search_for_another_counter_passes_it() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let at = |all: &[(&str, i64)]| String::from_iter(all.iter().map(|(key, at)| minutes(key, *at..at + 1)));
+    write(&broker, "t", &at(&[("k", 0), ("j", 0), ("j", 20), ("j", 30), ("j", 150), ("k", 160)]));
+    run(&broker, &format!("route add r --from t --to u {} --grace 100ms --late correct", SUMS.replace("1h", "10m")))
+        .success();
+    await_output(&broker, "consume u --read-committed", r#""last":160"#);
+    delete_below(&broker, "t", 0, 2);
+    write(&broker, "t", &at(&[("j", 35), ("k", 70)]));
+    await_output(&broker, "consume u --read-committed", r#""last":150,"kwh":115"#);
+    await_output(&broker, "route list --json", r#""late_records":1,"#);
+}
+
+#[test]
 fn a_route_that_continues_another_loses_no_rise() {
     for settings in [NAMED, "-c retention.ms=-1"] {
         let broker = program::broker().start();

@@ -73,7 +73,11 @@ fn what_one_site_has_deleted_holds_back_no_row_of_another() {
     write(&broker, "cut.sensors", &minutes("late", 0..3));
     write(&broker, "whole.sensors", &minutes("late", 0..5));
     sites::await_output(&broker, "consume u --read-committed", r#""topic":"whole.sensors","count":65"#);
-    sites::await_output(&broker, "route list", "3 records came too late for a window that is before");
+    sites::await_output(
+        &broker,
+        "route list",
+        "3 records came too late for a window that needs records that the source",
+    );
     sites::await_output(&broker, "route list", "with `--group-by topic`");
     assert_eq!(run(&broker, "consume u --read-committed").out.matches("cut.sensors").count(), 2);
 }

@@ -143,7 +143,7 @@ impl Corrected {
             end_ms,
             parts,
             unread: spans,
-            reached_ms: 0,
+            reached_ms: i64::MIN,
             step_ms: 0,
             refusals: Refusals::default(),
             summaries: None,
@@ -176,7 +176,9 @@ impl Corrected {
         events: &mut Vec<Event>,
     ) -> Result<Option<Box<Round>>, ExportError> {
         let Some((summaries, report)) = &mut round.summaries else {
-            let Some(span) = round.unread.pop() else {
+            // The search for the next reading of a counter may have covered further outdated rows.
+            round.unread.retain(|span| span.end > round.reached_ms);
+            let Some(span) = round.unread.pop().map(|span| span.start.max(round.reached_ms)..span.end) else {
                 self.follower.finish_corrections(round.end_ms, &round.refusals);
                 self.not_before = Instant::now() + (PAUSE_FACTOR * round.begun.elapsed()).min(PAUSE_MAX);
                 return Ok(None);
