@@ -237,8 +237,8 @@ fn write_scalar(out: &mut Decoded, scalar: Scalar, datatype: Option<u32>) -> Res
         let value = float.map(values::float).or(double.map(values::double)).or(boolean.map(Value::from));
         return out.write(&value.unwrap_or_else(|| text.into()));
     };
-    if datatype.is_none() {
-        out.lack.get_or_insert_with(|| format!("the integer {bits} has no type, so its sign is unknown"));
+    if !matches!(datatype, Some(INT8..=UINT64 | DATE_TIME)) {
+        out.lack.get_or_insert_with(|| format!("the integer {bits} has no integer type, so its sign is unknown"));
     }
     let number = integer(bits, datatype).unwrap_or_else(|number| {
         out.lack.get_or_insert_with(|| format!("the integer {number} does not fit its type"));
@@ -285,8 +285,10 @@ mod tests {
             write_scalar(&mut out, Scalar { int: Some(bits), ..Scalar::default() }, Some(of)).unwrap();
             assert!(out.json == text.as_bytes() && out.lack.is_some(), "{text}");
         }
-        let mut out = Decoded::default();
-        write_scalar(&mut out, Scalar { int: Some(0xffff_fff8), ..Scalar::default() }, None).unwrap();
-        assert!(out.lack.is_some_and(|lack| lack.contains("no type")));
+        for of in [None, Some(0), Some(STRING), Some(99)] {
+            let mut out = Decoded::default();
+            write_scalar(&mut out, Scalar { int: Some(0xffff_fff8), ..Scalar::default() }, of).unwrap();
+            assert!(out.lack.is_some_and(|lack| lack.contains("its sign is unknown")), "{of:?}");
+        }
     }
 }
