@@ -13,6 +13,7 @@ mod keys;
 mod meaning;
 mod patterns;
 mod right_or_kept;
+mod rounds;
 mod routes;
 pub mod setup;
 mod summaries;

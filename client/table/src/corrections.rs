@@ -9,7 +9,7 @@ use tidemark_client::{
 use tidemark_query::{Follower, Outdated, Refusals, SchemaSource};
 use tokio::time::Instant;
 
-use crate::{ExportConfig, ExportError, Part, Report, Summaries, SummaryStep, TableRange};
+use crate::{ExportConfig, ExportError, Part, Report, Summaries, SummaryStep, TableRange, summary_pass::Cursors};
 
 /// The header of a row that replaces any earlier one for its window and its group.
 const CORRECTED: &str = "corrected";
@@ -43,6 +43,7 @@ struct Round {
     /// What the follower must be told at the end.
     end_ms: i64,
     parts: Vec<Part>,
+    cursors: Arc<Cursors>,
     unread: Vec<Range<i64>>,
     /// The end of the times that are being read, and how far the next search for the readings of counters goes beyond it.
     reached_ms: i64,
@@ -142,6 +143,7 @@ impl Corrected {
             outdated,
             end_ms,
             parts,
+            cursors: Arc::new(cursors),
             unread: spans,
             reached_ms: i64::MIN,
             step_ms: 0,
@@ -186,7 +188,7 @@ impl Corrected {
             round.reached_ms = span.end;
             round.step_ms = FIRST_STEP_MS;
             let mut summaries = Summaries::new(self.client.clone(), self.config.clone(), self.range(&round, &span));
-            summaries.restrict(round.outdated.clone(), std::mem::take(&mut round.refusals));
+            summaries.restrict(round.outdated.clone(), round.cursors.clone(), std::mem::take(&mut round.refusals));
             round.summaries = Some((summaries, Report::default()));
             return Ok(Some(round));
         };

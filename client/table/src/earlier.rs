@@ -89,7 +89,14 @@ impl Earlier {
             ..of.bounds.clone()
         };
         self.filter.select_times(Some(from_ms..self.searched_ms));
-        self.range = Some(TableRange::resolve_for(client, &of.topics(), &bounds, &config.query).await?);
+        let mut range = TableRange::resolve_for(client, &of.topics(), &bounds, &config.query).await?;
+        if let Some(cursors) = &rows.follower_at {
+            for part in &mut range.parts {
+                let reached = cursors.get(part.topic.as_str()).and_then(|cursor| cursor.position(part.partition));
+                part.end = part.end.min(reached.map_or(0, |position| position.offset));
+            }
+        }
+        self.range = Some(range);
         self.searched_ms = from_ms;
         self.step_ms *= GROWTH;
         Ok(true)

@@ -15,7 +15,7 @@ use crate::{
     ExportConfig, ExportError, OlderRecords, Part, Report, TableRange,
     earlier::Earlier,
     scan::{Found, Scan},
-    summary_pass::{Adder, Block, BlockId, Rows},
+    summary_pass::{Adder, Block, BlockId, Cursors, Rows},
 };
 
 const BLOCK_OFFSETS_MIN: u64 = 8192;
@@ -63,7 +63,7 @@ impl Summaries {
         let filled = range.parts.iter().enumerate().filter(|(_, part)| part.start.offset != part.end);
         Self {
             filter,
-            rows: Rows { groups, from: None, to: None, bytes_max, only: None, has_readings: false },
+            rows: Rows { groups, from: None, to: None, bytes_max, only: None, follower_at: None, has_readings: false },
             block_offsets: (range.offsets() / BLOCKS_MAX).max(BLOCK_OFFSETS_MIN) as i64,
             blocks: BTreeMap::new(),
             unread: filled.rev().map(|(index, _)| (i64::MIN, (index, 0))).collect(),
@@ -80,7 +80,8 @@ impl Summaries {
     }
 
     /// Computes only these rows.
-    pub(crate) fn restrict(&mut self, only: Arc<Outdated>, refusals: Refusals) {
+    pub(crate) fn restrict(&mut self, only: Arc<Outdated>, follower_at: Arc<Cursors>, refusals: Refusals) {
+        self.rows.follower_at = Some(follower_at);
         self.refusals = refusals;
         self.rows.only = Some((only, self.config.query.has_counters()));
     }

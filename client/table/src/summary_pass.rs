@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use tidemark_client::{RawRecord, Record};
+use tidemark_client::{Cursor, RawRecord, Record};
 use tidemark_query::{GroupKey, Groups, Outdated, Reading, Shortcut, Taken};
 
 use crate::{OlderRecords, Part};
 
 /// The number of a part, and that of a block in it.
 pub(crate) type BlockId = (usize, i64);
+
+pub(crate) type Cursors = BTreeMap<Arc<str>, Cursor>;
 
 /// The windows of a block's records that still need a row.
 pub(crate) struct Block {
@@ -27,6 +29,8 @@ pub(crate) struct Rows {
     pub bytes_max: usize,
     /// The rows that are wanted, unless all are, and whether their counters need the other rows of their groups.
     pub only: Option<(Arc<Outdated>, bool)>,
+    /// The position of the follower whose rows these are in each topic. No later record may count.
+    pub follower_at: Option<Arc<Cursors>>,
     pub has_readings: bool,
 }
 
