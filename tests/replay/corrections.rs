@@ -160,6 +160,21 @@ fn a_refused_row_counts_once_although_the_search_for_another_counter_passes_it()
 }
 
 #[test]
+fn no_row_counts_from_an_older_reading_than_the_deleted_one_before_the_start() {
+    let broker = program::broker().start();
+    run(&broker, &format!("topic create t {NAMED}")).success();
+    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
+    write(&broker, "t", &at(&[50, 10, 190]));
+    run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct --start 2026-09-21T01:00Z"))
+        .success();
+    await_output(&broker, "consume u --read-committed", r#""kwh":140"#);
+    delete_below(&broker, "t", 0, 1);
+    write(&broker, "t", &at(&[130]));
+    await_output(&broker, "route list --json", r#""late_records":1,"#);
+    assert_eq!(run(&broker, "consume u --read-committed").success().lines().count(), 1);
+}
+
+#[test]
 fn a_route_that_continues_another_loses_no_rise() {
     for settings in [NAMED, "-c retention.ms=-1"] {
         let broker = program::broker().start();

@@ -98,9 +98,12 @@ impl Windows {
     /// Takes a reading from before the start. A counter goes on from it, and it is late if it arrives after the history.
     pub fn add_before_start(&mut self, reading: &Reading<'_, '_>) {
         self.advance_counters(reading);
+        let place = (reading.row.topic, reading.row.partition, reading.row.record.offset);
+        if self.corrects && self.has_counters {
+            self.stored.marks.add(place, reading.time_ms);
+        }
         if self.stored.has_read_history {
-            let row = reading.row;
-            self.stored.before_start.add((row.topic, row.partition, row.record.offset), "");
+            self.stored.before_start.add(place, "");
         }
     }
 
