@@ -86,7 +86,7 @@ impl Named {
 
 /// Names are short, so a loop is faster than a call of `memcmp`.
 #[inline]
-fn place_of(name: &[u8], names: &[String]) -> Option<usize> {
+pub(crate) fn place_of(name: &[u8], names: &[String]) -> Option<usize> {
     names.iter().position(|own| own.len() == name.len() && own.bytes().zip(name).all(|(one, two)| one == *two))
 }
 

@@ -92,10 +92,14 @@ fn plain_number_len(bytes: &[u8]) -> Option<usize> {
 
 #[inline(always)]
 fn digits_len(bytes: &[u8]) -> usize {
-    count_unmarked(bytes, |word| {
-        let values = word ^ (ONES * u64::from(b'0'));
-        values.wrapping_add(ONES * (0x80 - 10)) | values
-    })
+    count_unmarked(bytes, non_digits)
+}
+
+/// Marks the first byte that is no digit with its high bit, and no byte before it.
+#[inline(always)]
+pub(crate) fn non_digits(word: u64) -> u64 {
+    let values = word ^ (ONES * u64::from(b'0'));
+    (values.wrapping_add(ONES * (0x80 - 10)) | values) & ONES << 7
 }
 
 /// Counts the bytes before the first whose high bit `mark` sets. It must mark a zero, with which the bytes are padded. A

@@ -1,6 +1,6 @@
 //! The usual number of a reading. It fits into two registers, so conditions and aggregates try it before a [`Value`].
 
-use crate::Value;
+use crate::{Value, json_members};
 
 /// A number of up to 15 digits, or a number of the query that a double holds.
 #[derive(Debug, Clone, Copy)]
@@ -78,11 +78,11 @@ fn add_digits<'a>(number: &mut i64, mut bytes: &'a [u8]) -> &'a [u8] {
 /// Converts eight bytes at once if all are digits, as at the start of a time. Each step joins neighbours.
 #[inline]
 fn eight_digits(bytes: [u8; 8]) -> Option<i64> {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    let digits = u64::from_le_bytes(bytes) ^ (ONES * u64::from(b'0'));
-    if (digits.wrapping_add(ONES * (0x80 - 10)) | digits) & ONES << 7 != 0 {
+    let word = u64::from_le_bytes(bytes);
+    if json_members::non_digits(word) != 0 {
         return None;
     }
+    let digits = word & 0x0f0f_0f0f_0f0f_0f0f;
     let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
     let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
     Some((fours.wrapping_mul(10_000).wrapping_add(fours >> 32) & 0xffff_ffff) as i64)

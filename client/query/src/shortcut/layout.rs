@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use super::stencil::Stencil;
-use crate::json_members;
+use crate::{document::place_of, json_members};
 
 /// A larger object is no reading, and is not worth a copy.
 const BYTES_MAX: usize = 64 << 10;
@@ -91,8 +91,7 @@ impl Layout {
         self.members.clear();
         let scanned = json_members::scan(object, |name, value| {
             let start = self.members.last().map_or(0, |before| before.value.end);
-            let number = self.names.iter().position(|own| own.as_bytes() == name);
-            self.members.push(Member { start, value, number });
+            self.members.push(Member { start, value, number: place_of(name, &self.names) });
         });
         match scanned {
             Some(()) => object.clone_into(&mut self.model),
