@@ -163,12 +163,16 @@ impl Corrected {
         TableRange::of(round.parts.clone(), bounds)
     }
 
-    /// Returns the following windows, if they may have the next reading of a corrected counter.
-    fn further_times(&self, round: &Round) -> Option<Range<i64>> {
+    /// Returns the summary of the following windows, if they may have the next reading of a corrected counter.
+    fn look_further(&self, round: &mut Round) -> Option<(Summaries, Report)> {
+        let (summaries, report) = round.summaries.take().filter(|(summaries, _)| summaries.has_unsettled_counters())?;
         let until_ms = round.outdated.next_readings_until_ms?.min(self.times.end);
         let end_ms =
             self.config.query.end_of_window(round.reached_ms.saturating_add(round.step_ms).min(until_ms - 1))?;
-        Some(round.reached_ms..end_ms).filter(|span| span.start < until_ms)
+        let span = Some(round.reached_ms..end_ms).filter(|span| span.start < until_ms)?;
+        round.reached_ms = span.end;
+        round.step_ms = round.step_ms.saturating_mul(GROWTH);
+        Some((summaries.continue_in(self.range(round, &span), std::mem::take(&mut round.refusals)), report))
     }
 
     /// Returns the round unless it has ended.
@@ -205,15 +209,8 @@ impl Corrected {
                 events.push(Event::Record(-1, row));
             }
             SummaryStep::End => {
-                let further = summaries.has_unsettled_counters().then(|| self.further_times(&round)).flatten();
-                match (round.summaries.take(), further) {
-                    (Some((summaries, report)), Some(span)) => {
-                        round.reached_ms = span.end;
-                        round.step_ms = round.step_ms.saturating_mul(GROWTH);
-                        round.summaries = Some((summaries.continue_in(self.range(&round, &span)), report));
-                    }
-                    (ended, _) => round.refusals = ended.map(|(summaries, _)| summaries.refusals).unwrap_or_default(),
-                }
+                round.refusals = std::mem::take(&mut summaries.refusals);
+                round.summaries = self.look_further(&mut round);
             }
         }
         Ok(Some(round))

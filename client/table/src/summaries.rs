@@ -92,14 +92,9 @@ impl Summaries {
     }
 
     /// Goes on with the range that follows the one that has ended.
-    pub(crate) fn continue_in(self, range: TableRange) -> Self {
+    pub(crate) fn continue_in(self, range: TableRange, refusals: Refusals) -> Self {
         let next = Self::new(self.client, self.config, range);
-        Self {
-            rows: Rows { from: None, to: None, ..self.rows },
-            unsettled: self.unsettled,
-            refusals: self.refusals,
-            ..next
-        }
+        Self { rows: Rows { from: None, to: None, ..self.rows }, unsettled: self.unsettled, refusals, ..next }
     }
 
     fn wants_first_row(&mut self) -> bool {
