@@ -25,6 +25,11 @@ pub fn minutes(meter: &str, minutes: Range<i64>) -> String {
         .collect()
 }
 
+/// Returns the readings of one meter for single minutes.
+fn at(all: &[i64]) -> String {
+    all.iter().map(|minute| minutes("a", *minute..minute + 1)).collect()
+}
+
 /// Returns the last row of each window and key.
 pub fn final_rows(broker: &Broker, line: &str) -> BTreeMap<String, Value> {
     let all = objects(run(broker, line).success()).into_iter();
@@ -83,7 +88,6 @@ fn a_late_reading_corrects_the_next_one_however_much_later_that_is() {
 fn a_counter_goes_on_from_its_real_previous_reading_or_keeps_its_row() {
     let broker = program::broker().start();
     run(&broker, &format!("topic create t {NAMED}")).success();
-    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
     let later = 60 * 24 * 50 + 60;
     write(&broker, "t", &at(&[0, later + 1, later + 61, later + 121]));
     run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct")).success();
@@ -102,7 +106,6 @@ fn a_counter_goes_on_from_its_real_previous_reading_or_keeps_its_row() {
 fn a_refused_correction_takes_no_rise_out_of_the_sum() {
     let broker = program::broker().start();
     run(&broker, &format!("topic create t {NAMED}")).success();
-    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
     write(&broker, "t", &at(&[0, 10, 50, 60, 70, 80, 190]));
     run(&broker, &format!("route add r --from t --to u {} --grace 100ms --late correct", SUMS.replace("1h", "10m")))
         .success();
@@ -126,7 +129,7 @@ fn a_refused_correction_takes_no_rise_out_of_the_sum() {
 fn corrections_resume_for_a_counter_with_a_late_reading_in_every_window() {
     let broker = program::broker().start();
     run(&broker, &format!("topic create t {NAMED}")).success();
-    let send = |all: &[i64]| write(&broker, "t", &String::from_iter(all.iter().map(|at| minutes("a", *at..at + 1))));
+    let send = |all: &[i64]| write(&broker, "t", &at(all));
     let await_row = |row: &str| await_output(&broker, "consume u --read-committed", row);
     send(&[0, 10, 20, 30]);
     run(&broker, &format!("route add r --from t --to u {} --grace 100ms --late correct", SUMS.replace("1h", "10m")))
@@ -163,7 +166,6 @@ fn a_refused_row_counts_once_although_the_search_for_another_counter_passes_it()
 fn no_row_counts_from_an_older_reading_than_the_deleted_one_before_the_start() {
     let broker = program::broker().start();
     run(&broker, &format!("topic create t {NAMED}")).success();
-    let at = |all: &[i64]| String::from_iter(all.iter().map(|minute| minutes("a", *minute..minute + 1)));
     write(&broker, "t", &at(&[50, 10, 190]));
     run(&broker, &format!("route add r --from t --to u {SUMS} --grace 100ms --late correct --start 2026-09-21T01:00Z"))
         .success();

@@ -219,18 +219,27 @@ mod tests {
 
     use super::*;
 
+    /// Returns the shuffled readings of a counter. `fall` gives its value after a reset.
+    fn readings(fall: fn(f64) -> f64) -> impl Strategy<Value = Vec<Point>> {
+        let steps = prop::collection::vec((0..200_u8, 1..50_u8), 2..400);
+        let sorted = steps.prop_map(move |steps| {
+            let mut value = 1e7;
+            Vec::from_iter(steps.into_iter().zip(0..).map(|((luck, rise), ms)| {
+                value = f64::from(rise) + if luck == 0 { fall(value) } else { value };
+                (ms, value)
+            }))
+        });
+        sorted.prop_shuffle()
+    }
+
     proptest! {
         #[test]
         fn any_order_gives_the_sum_of_the_rises_or_says_that_it_does_not(
-            points in prop::collection::vec((0..200_u8, 1..50_u8), 2..400).prop_map(|steps| {
-                // Each new start lies below all earlier readings. Any other can hide between two that were kept.
-                let mut value = 1e7;
-                Vec::from_iter(steps.into_iter().zip(0..).map(|((luck, rise), ms)| {
-                    value += f64::from(rise) - if luck == 0 { 20_000.0 } else { 0.0 };
-                    (ms, value)
-                }))
-            }).prop_shuffle(),
-            points_max in prop_oneof![Just(16), Just(1024)],
+            // Among dropped readings, a reset can hide unless the counter stays below all earlier values.
+            (points, points_max) in prop_oneof![
+                (readings(|value| value - 20_000.0), prop_oneof![Just(16), Just(1024)]),
+                (readings(|_| 0.0), Just(1024)),
+            ],
         ) {
             let mut row = Counters::default();
             let estimated = points.iter().filter(|point| !row.add(1, **point, points_max)).count();
