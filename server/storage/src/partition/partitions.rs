@@ -398,6 +398,9 @@ impl Partitions {
                 }
             },
         };
+        if settings.queues.is_some() {
+            self.queue_configured.notify_one();
+        }
         partition.reassignment.follow(info.target.as_ref());
         if self.groups.get().is_some() {
             partition.waiters.wake_reporter();

@@ -100,7 +100,6 @@ impl Partitions {
         let has_refusal = !own.volatile && !settings.is_copy && groups.values().any(|hold| *hold == QueueHold::Refuse);
         settings.queues =
             Some(TopicQueues { topic: topic.name.clone(), groups: groups.clone(), bytes_max, has_refusal });
-        self.queue_configured.notify_one();
     }
 
     /// Returns the stored queues that have not told their needs since this broker became the leader, each with its topic and
@@ -118,7 +117,7 @@ impl Partitions {
         has_queues.then_some(unloaded)
     }
 
-    /// Is notified when the settings of a partition with a stored queue are about to change.
+    /// Is notified after a partition with a stored queue has got its settings.
     #[doc(hidden)]
     pub fn queue_configured(&self) -> &Notify {
         &self.queue_configured

@@ -30,6 +30,7 @@ use crate::{
 mod full_disk;
 mod lagging;
 mod mirrored;
+mod queues;
 mod recreated;
 mod searches;
 
