@@ -62,6 +62,8 @@ pub enum Pool {
     Edges,
     /// Each buffer of a connection inside the process, of which every reader of the log may have one.
     Connection,
+    /// The largest file that an Iceberg table writes or merges.
+    TableFile,
 }
 
 impl Limit {
@@ -88,6 +90,7 @@ impl Limit {
             Pool::Volatile => (8, 2 * MIB, usize::MAX),
             Pool::Duplicates => (16, 2 * MIB, 288 * MIB),
             Pool::Edges => (8, 16 * MIB, 256 * MIB),
+            Pool::TableFile => (32, 2 * MIB, 32 * MIB),
             Pool::Connection => (8192, 16 << 10, 256 << 10),
         };
         usize::try_from(self.0 / part).unwrap_or(usize::MAX).clamp(min, max)

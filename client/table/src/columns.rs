@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The names of columns. Most readers ignore their case.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Names(HashSet<String>);
 
 impl Names {

@@ -4,12 +4,15 @@ use std::collections::VecDeque;
 
 use futures_util::future::BoxFuture;
 use serde_json::{Map, Value};
-use tidemark_client::{Client, Cursor};
+use tidemark_client::{Client, Cursor, MissCause};
 use tidemark_query::Decoder;
+use tokio::task::yield_now;
 
 use crate::{
     ExportConfig, ExportError, OlderRecords, Report, Shape, TableRange,
+    days::DayRows,
     held::{Held, Kept},
+    report::MISSED_MAX,
     source::Source,
     writer::Writer,
 };
@@ -17,6 +20,8 @@ use crate::{
 /// A piece ends after this many steps or offsets, even if it is empty.
 const PIECE_STEPS: usize = 16_384;
 const PIECE_OFFSETS: u64 = 131_072;
+/// While it fills the rows of days, other tasks may run after this many steps.
+const TURN_STEPS: u64 = 256;
 
 enum State {
     /// The columns are not decided yet. They will include the known ones.
@@ -104,6 +109,51 @@ impl Export {
             }
             Ok(Some(Vec::new()))
         })
+    }
+
+    /// Adds the rows of a [sampling](Self::sampling) export to `rows`, and writes no bytes. It stops early when `rows` is
+    /// full, when the log has lost records, or with an error. [`Self::cursor`] then follows the last row that it has added.
+    /// The future must not be dropped.
+    #[doc(hidden)]
+    pub async fn fill(&mut self, rows: &mut DayRows) -> Result<(), ExportError> {
+        let mut result = Ok(());
+        let mut lent = Some(Box::new(std::mem::take(rows)));
+        for step in 1_u64.. {
+            let mut is_full = false;
+            if let State::Writing(writer, _) = &mut self.state {
+                lent.take().into_iter().for_each(|rows| writer.lend(rows));
+                is_full = writer.is_full();
+            }
+            let missed = &self.report.missed;
+            let is_rewritten =
+                missed.last().is_some_and(|last| !matches!(last.cause, MissCause::Deleted | MissCause::Gap));
+            self.is_read |= is_full || is_rewritten || missed.len() >= MISSED_MAX;
+            let offsets_read = self.offsets_read();
+            match self.step().await {
+                Ok(true) => {}
+                Ok(false) => break,
+                // The rows that are held could not be written, so nothing counts as read.
+                Err(error) if self.is_read => {
+                    self.source =
+                        Source::new(self.source.client.clone(), self.source.config.clone(), self.whole.clone());
+                    *rows = lent.map(|lent| *lent).unwrap_or_default();
+                    return Err(error);
+                }
+                Err(error) => {
+                    self.is_read = true;
+                    result = Err(error);
+                }
+            }
+            if step % TURN_STEPS == 0 || self.offsets_read() > offsets_read + TURN_STEPS {
+                yield_now().await;
+            }
+        }
+        self.source.end_part();
+        self.source.update(&mut self.report);
+        if let State::Writing(writer, _) = &mut self.state {
+            *rows = writer.take_back().map(|lent| *lent).unwrap_or_default();
+        }
+        result
     }
 
     /// Whether the last bytes have been returned.

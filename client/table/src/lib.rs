@@ -7,13 +7,16 @@
 //!
 //! [`Summaries`] take the place of the scan if a row stands for many records, and `corrections` uses them for a follower.
 //! [`CsvInput`] goes the other way: it finds the dialect of a file, and turns each row into a JSON object.
-//! [`timeline`] and [`Plot`] sum a topic up for a chart.
+//! [`timeline`] and [`Plot`] sum a topic up for a chart. `days` turns the rows of many exports into the files of
+//! an Iceberg table.
 
 mod chart;
 mod columns;
 mod config;
 mod corrections;
 mod csv_input;
+#[doc(hidden)]
+pub mod days;
 mod earlier;
 mod empty;
 mod export;

@@ -59,6 +59,7 @@ impl Buffer {
 struct Field {
     name: String,
     kind: Kind,
+    id: Option<i32>,
     buffer: Buffer,
     /// Its chunks in the last of the finished row groups.
     chunks: Vec<ColumnChunkMetaData>,
@@ -85,11 +86,16 @@ impl ParquetWriter {
 
     /// The columns must include all earlier ones, with their types.
     pub fn set_columns(&mut self, columns: &[Column]) {
+        self.set_fields(columns.iter().map(|column| (column.name.as_str(), column.kind, None)));
+    }
+
+    /// Like [`Self::set_columns`], for names with their types and field ids.
+    pub fn set_fields<'a>(&mut self, fields: impl Iterator<Item = (&'a str, Kind, Option<i32>)>) {
         let mut known: HashMap<_, _> = self.fields.drain(..).map(|field| (field.name.clone(), field)).collect();
-        for Column { name, kind, .. } in columns {
+        for (name, kind, id) in fields {
             self.fields.push(known.remove(name).unwrap_or_else(|| {
                 self.bytes += self.rows * size_of::<i16>();
-                Field { name: name.clone(), kind: *kind, buffer: Buffer::of_nulls(self.rows), chunks: Vec::new() }
+                Field { name: name.to_owned(), kind, id, buffer: Buffer::of_nulls(self.rows), chunks: Vec::new() }
             }));
         }
     }
@@ -198,10 +204,10 @@ impl ParquetWriter {
     }
 
     fn schema(&self) -> Result<SchemaDescPtr, ParquetError> {
-        let typed = |Field { name, kind, .. }: &Field| {
+        let typed = |Field { name, kind, id, .. }: &Field| {
             let (physical, logical) = types_of(*kind);
             let field = Type::primitive_type_builder(name, physical).with_repetition(Repetition::OPTIONAL);
-            field.with_logical_type(logical).build().map(Arc::new)
+            field.with_logical_type(logical).with_id(*id).build().map(Arc::new)
         };
         let fields = self.fields.iter().map(typed).collect::<Result<_, _>>()?;
         Ok(Arc::new(SchemaDescriptor::new(Arc::new(Type::group_type_builder("record").with_fields(fields).build()?))))

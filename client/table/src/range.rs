@@ -111,6 +111,12 @@ impl TableRange {
         })
     }
 
+    /// Returns a range with all committed records at these offsets.
+    #[doc(hidden)]
+    pub fn committed(parts: Vec<Part>) -> Self {
+        Self::of(parts, TopicReaderConfig { isolation: Isolation::ReadCommitted, ..TopicReaderConfig::default() })
+    }
+
     /// Returns a range that selects within these offsets by the times of `bounds`.
     pub(crate) fn of(parts: Vec<Part>, bounds: TopicReaderConfig) -> Self {
         Self {

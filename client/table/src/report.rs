@@ -4,7 +4,7 @@ use tidemark_client::{ClientError, Missed, ReadError};
 use tidemark_query::{Count, Decoder, FollowError, Query, RecordFilter, SchemaError, Tally};
 
 /// The most reports of missed records that are kept.
-const MISSED_MAX: usize = 100;
+pub(crate) const MISSED_MAX: usize = 100;
 
 /// Why an export cannot be completed.
 #[derive(Debug, thiserror::Error)]

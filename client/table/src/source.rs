@@ -55,6 +55,8 @@ pub(crate) struct Source {
     shortcut: Option<Shortcut>,
     /// The records that a shortcut has excluded. The first become entries all the same, because a sample wants some.
     excluded: u64,
+    /// The offset of a record that was read, but could not be passed on.
+    failed_at: Option<i64>,
 }
 
 impl Source {
@@ -77,6 +79,7 @@ impl Source {
             scan: None,
             shortcut: None,
             excluded: 0,
+            failed_at: None,
         }
     }
 
@@ -143,7 +146,11 @@ impl Source {
             }
         };
         match found {
-            Some(Found::Record(record)) => self.pass(record, report, sink).await?,
+            Some(Found::Record(record)) => {
+                self.failed_at = Some(record.offset);
+                self.pass(record, report, sink).await?;
+                self.failed_at = None;
+            }
             Some(Found::Missed(missed)) => report.miss(missed, self.config.goes_past_missed())?,
             Some(Found::Excused(note)) => report.remark(note),
             Some(Found::Keyless(offset)) => report.keyless.add((&part.topic, part.partition, offset), ""),
@@ -185,6 +192,7 @@ impl Source {
             let reached =
                 scan.reader().cursor().position(part.partition).filter(|_| self.config.latest_keys_max.is_none());
             part.start = reached.unwrap_or(part.end_position());
+            part.start.offset = self.failed_at.take().unwrap_or(part.start.offset);
         }
     }
 

@@ -7,6 +7,7 @@ use tidemark_query::{Query, Row, Value, json};
 use crate::{
     ExportConfig, ExportError, Format, OlderRecords, Report, Shape, TableRange,
     columns::{Cells, Columns},
+    days::DayRows,
     fields::Sample,
     parquet::ParquetWriter,
     shape::FIELDS_MAX,
@@ -22,6 +23,8 @@ enum Encoder {
     Csv,
     /// What precedes each cell.
     Ndjson(Vec<Vec<u8>>),
+    /// The rows wait for those of other partitions.
+    Days(Box<DayRows>),
 }
 
 pub(crate) struct Writer {
@@ -54,6 +57,17 @@ impl Writer {
         Self { config: config.clone(), query, shape, grows, columns, encoder, text, older: range.older.clone() }
     }
 
+    /// Makes it add its rows to `rows`, and write no bytes.
+    pub fn lend(&mut self, mut rows: Box<DayRows>) {
+        rows.set_columns(&self.shape, &self.columns);
+        self.encoder = Encoder::Days(rows);
+    }
+
+    /// Returns what [`Self::lend`] was given.
+    pub fn take_back(&mut self) -> Option<Box<DayRows>> {
+        if let Encoder::Days(rows) = std::mem::replace(&mut self.encoder, Encoder::Csv) { Some(rows) } else { None }
+    }
+
     /// Writes an entry if it matches.
     #[inline]
     pub fn add(&mut self, range: &TableRange, entry: Entry<'_>, report: &mut Report) {
@@ -61,8 +75,10 @@ impl Writer {
         while let Some(shape) = self.write(range, entry, report, std::mem::take(&mut may_grow)) {
             self.columns = Columns::new(self.query.clone(), &shape, false);
             self.shape = shape;
-            if let Encoder::Parquet(writer) = &mut self.encoder {
-                writer.set_columns(&self.columns.list);
+            match &mut self.encoder {
+                Encoder::Parquet(writer) => writer.set_columns(&self.columns.list),
+                Encoder::Days(rows) => rows.set_columns(&self.shape, &self.columns),
+                Encoder::Csv | Encoder::Ndjson(_) => {}
             }
         }
     }
@@ -85,6 +101,7 @@ impl Writer {
             count_misfit(&mut cells, entry, &row, report);
             match &mut self.encoder {
                 Encoder::Parquet(writer) => writer.add(&cells.values),
+                Encoder::Days(rows) => rows.add(&row, &cells.values),
                 Encoder::Ndjson(names) => text::json_row(&mut self.text, names, &cells.values, query.zone()),
                 Encoder::Csv => {
                     if text::csv_row(&mut self.text, &cells.values, self.config.has_exact_text, query.zone()) {
@@ -104,6 +121,7 @@ impl Writer {
     pub fn is_full(&self) -> bool {
         match &self.encoder {
             Encoder::Parquet(writer) => writer.is_full(),
+            Encoder::Days(rows) => rows.is_full(),
             Encoder::Csv | Encoder::Ndjson(_) => self.text.len() >= PIECE_BYTES,
         }
     }
@@ -112,7 +130,7 @@ impl Writer {
     pub async fn flush(&mut self) -> Result<Vec<u8>, ExportError> {
         match &mut self.encoder {
             Encoder::Parquet(writer) => Ok(writer.flush().await?),
-            Encoder::Csv | Encoder::Ndjson(_) => Ok(std::mem::take(&mut self.text)),
+            Encoder::Csv | Encoder::Ndjson(_) | Encoder::Days(_) => Ok(std::mem::take(&mut self.text)),
         }
     }
 
@@ -120,7 +138,7 @@ impl Writer {
     pub async fn finish(&mut self, footer: String) -> Result<Vec<u8>, ExportError> {
         match &mut self.encoder {
             Encoder::Parquet(writer) => Ok(writer.finish(footer).await?),
-            Encoder::Csv | Encoder::Ndjson(_) => self.flush().await,
+            Encoder::Csv | Encoder::Ndjson(_) | Encoder::Days(_) => self.flush().await,
         }
     }
 }
