@@ -138,3 +138,9 @@ pub(super) fn folder_of(part: &Part) -> Result<String, Failure> {
 pub(super) fn name_and_id(part: &Part) -> String {
     format!("{}/{}", part.topic, part.start.topic_id.unwrap_or_default())
 }
+
+/// Returns the digits by which a file is named after its content.
+pub(crate) fn digits_of(content: &[u8]) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, content);
+    digest.as_ref()[..12].iter().map(|byte| format!("{byte:02x}")).collect()
+}

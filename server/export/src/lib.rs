@@ -3,7 +3,7 @@
 //!
 //! `reading` reads one range. `directory` exports in rounds and `part` one partition of a round, on the state that
 //! `files` describes. `local` keeps that state in a directory, and `stored` in a store. `draft` writes a file so that it
-//! appears complete or not at all.
+//! appears complete or not at all. `iceberg` keeps an Iceberg table for a broker.
 #![allow(clippy::disallowed_methods, reason = "these are the user's files, not a broker's data")]
 
 mod births;
@@ -13,6 +13,8 @@ pub mod directory;
 pub mod draft;
 #[doc(hidden)]
 pub mod files;
+#[doc(hidden)]
+pub mod iceberg;
 #[doc(hidden)]
 pub mod local;
 mod part;

@@ -68,6 +68,11 @@ impl Failure {
         self
     }
 
+    /// Returns the message without the next step.
+    pub fn cause(&self) -> &str {
+        &self.message
+    }
+
     /// Returns the cause and the next step, for a report to another site.
     pub fn in_one_line(&self) -> String {
         let message = self.message.lines().next().unwrap_or_default();

@@ -1,0 +1,90 @@
+//! What the writer stores with each version of a table, as JSON. It commits together with the rows.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+use tidemark_client::Position;
+use tidemark_table::days::DaySchema;
+use uuid::Uuid;
+
+/// The format of the state.
+pub(super) const FORMAT: u32 = 1;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct State {
+    pub format: u32,
+    /// The id of the cluster that writes the table.
+    pub cluster: String,
+    /// Each definition that has written the table. Only the last may go on.
+    pub writers: Vec<Uuid>,
+    pub schema: DaySchema,
+    /// The number of rows with a value in `_raw`.
+    pub misfits: u64,
+    pub positions: Positions,
+    /// The files of the first mark's snapshot and all later files are kept.
+    pub marks: Vec<Mark>,
+}
+
+/// How far the table has each topic that it has ever read.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Positions(pub(super) Arc<BTreeMap<String, Topic>>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Topic {
+    pub id: Uuid,
+    pub partitions: BTreeMap<i32, Place>,
+    /// The URL of its Sparkplug births.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub births: Option<String>,
+    /// Whether its deletion has been reported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_deleted: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Place {
+    /// The next offset to read, and a leader epoch in which the log has reached it.
+    pub offset: i64,
+    pub epoch: Option<i32>,
+    /// No row with this topic's name and this partition has this offset or a higher one.
+    pub rows_end: i64,
+    /// The number of offsets that were lost before they were read.
+    pub missed: i64,
+    /// The offsets and the timestamps of some records that the table has, oldest first. See `anchors.rs`.
+    pub anchors: Vec<(i64, i64)>,
+}
+
+/// A snapshot from which on the sweep keeps files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Mark {
+    pub version: u64,
+    pub at_ms: i64,
+    pub manifest_list: String,
+}
+
+impl Topic {
+    pub fn position(&self, partition: i32) -> Position {
+        let place = self.partitions.get(&partition);
+        Position {
+            topic_id: Some(self.id),
+            offset: place.map_or(0, |place| place.offset),
+            leader_epoch: place.and_then(|place| place.epoch),
+        }
+    }
+}
+
+impl Positions {
+    /// Returns the next offset that the table reads in a partition of the topic with this id.
+    pub fn offset(&self, topic: &str, id: Uuid, partition: i32) -> i64 {
+        self.0.get(topic).filter(|topic| topic.id == id).map_or(0, |topic| topic.position(partition).offset)
+    }
+
+    /// Whether the table has read a topic with this name.
+    pub fn has(&self, topic: &str) -> bool {
+        self.0.contains_key(topic)
+    }
+
+    pub(super) fn topic(&mut self, name: &str) -> &mut Topic {
+        Arc::make_mut(&mut self.0).entry(name.to_owned()).or_default()
+    }
+}
