@@ -25,6 +25,7 @@ use crate::{
     route::RouteCommand,
     server::{Server, StandaloneBridge},
     store::StoreCommand,
+    table::TableCommand,
     topic::TopicCommand,
     txn::TxnCommand,
     user::UserCommand,
@@ -60,6 +61,9 @@ enum Command {
     /// Copies the matching records of one topic into another, exactly once
     #[command(subcommand)]
     Route(RouteCommand),
+    /// Keeps the history of topics as an Iceberg table for Spark, Trino, DuckDB and others
+    #[command(subcommand)]
+    Table(TableCommand),
     /// Lists, describes, resets and deletes consumer groups and share groups
     #[command(subcommand)]
     Group(GroupCommand),
@@ -125,6 +129,7 @@ impl Cli {
             Command::Consume(consume) => consume.run(),
             Command::Export(export) => export.run(),
             Command::Route(route) => route.run(),
+            Command::Table(table) => table.run(),
             Command::Group(group) => group.run(),
             Command::Queue(queue) => queue.run(),
             Command::Mqtt(mqtt) => mqtt.run(),

@@ -39,6 +39,7 @@ mod server;
 mod signals;
 mod single_replicas;
 mod store;
+mod table;
 mod table_options;
 mod time;
 mod topic;

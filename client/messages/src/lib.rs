@@ -9,3 +9,5 @@ pub mod access;
 pub mod repair;
 #[doc(hidden)]
 pub mod store_upkeep;
+#[doc(hidden)]
+pub mod table;

@@ -9,6 +9,7 @@
 //! | [`group`] | the lag of groups, the counts of queues, and resets of offsets |
 //! | [`mqtt`] | the clients, bridges and last values of MQTT |
 //! | [`route`] | checks and adds routes |
+//! | `table` | the requests about Iceberg tables |
 //! | [`topic`] | topics with their sizes and settings |
 
 pub mod backup;
@@ -20,6 +21,8 @@ pub mod group;
 pub mod health;
 pub mod mqtt;
 pub mod route;
+#[doc(hidden)]
+pub mod table;
 pub mod topic;
 
 pub use error::{OperationError, only};

@@ -19,6 +19,10 @@ impl Admin {
         self.change(|| self.cluster().controller(), |connection| async move { call(&connection, request).await }).await
     }
 
+    pub async fn send_to_any_broker<C: Call>(&self, request: &C) -> Result<C::Response, ClientError> {
+        self.with_retries(|| async { call(&self.cluster().any().await?, request).await }).await
+    }
+
     pub async fn send_to_broker<C: Call>(
         &self,
         broker: i32,

@@ -18,6 +18,8 @@ mod sync;
 mod threads;
 
 pub use check::{Checked, check, require_conditions};
+#[doc(hidden)]
+pub use cloud::S3Server;
 pub use config::{StoreConfig, is_url, open};
 pub use error::{ErrorKind, StoreError};
 pub use limits::OBJECT_BYTES_MAX;

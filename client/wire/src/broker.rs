@@ -102,6 +102,9 @@ pub mod kind {
     pub const RESTORE: &str = "restore";
     /// A route has stopped or is retrying.
     pub const ROUTE: &str = "route";
+    /// An Iceberg table gets no rows, or is falling behind.
+    #[doc(hidden)]
+    pub const TABLE: &str = "table";
     /// A certificate expires within two weeks, or cannot be reloaded.
     pub const CERTIFICATE: &str = "certificate";
     /// A queue cannot write its dead letters, or is near a limit.

@@ -38,6 +38,7 @@ use super::{
     mqtt::{EmbeddedMqtt, raise_limits},
     probe::Probe,
     routes, store,
+    tables::Tables,
 };
 use crate::failure::{EXIT_DISK, Failure};
 
@@ -109,6 +110,7 @@ pub async fn assemble(
     let mqtt = mqtt.map(|mqtt| (mqtt, node.mqtt_requests()));
     let clients = LocalClients { brokers: node.local_connector(), environment: machine.environment() };
     let probe = Arc::new(Probe::new(node.local_state(), clients.clone(), config.metrics_names_max));
+    let tables = Tables::new(probe.clone(), clients.clone(), &config, machine.network.clone());
     let losses = probe.losses.clone();
     let history = mqtt.as_ref().map(|(mqtt, _)| mqtt.history());
     let keeper = DiskKeeper::new(probe.clone(), link.running.clone(), history, of_devices.topics.clone());
@@ -141,7 +143,7 @@ pub async fn assemble(
     if let Some(amqp) = amqp {
         link = join(link, amqp.start(&gateway, devices.0.clone(), router).await?).map(drop).boxed();
     }
-    let link = join(link, keeper.run(stopped.clone()).boxed()).map(drop).boxed();
+    let link = join3(link, keeper.run(stopped.clone()).boxed(), tables.run(stopped.clone())).map(drop).boxed();
     let http = match http {
         Some(starting) => starting.close().await.zip(http_address),
         None => None,

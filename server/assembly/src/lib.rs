@@ -7,7 +7,7 @@
 //! broker has caught up, and `named_metrics` has the series of topics and groups. `mosquitto` adds the ports of a
 //! `mosquitto.conf`. `store` writes the recovery points, and `managed` applies the settings from a core. `outage` sends
 //! clients away from a broker that cannot serve, and `repair` plans the moves that replace an absent one. `disk`
-//! frees space on a nearly full disk.
+//! frees space on a nearly full disk. `routes` runs the routes, and `tables` writes the Iceberg tables.
 
 mod amqp;
 mod assembly;
@@ -55,6 +55,7 @@ mod site_certificate;
 #[doc(hidden)]
 pub mod socket;
 mod store;
+mod tables;
 mod tiering_host;
 
 pub use assembly::check;

@@ -1,7 +1,7 @@
 //! The metrics with the names of topics and groups. They are made anew for each page, so that the series of a deleted
 //! topic or group end with it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Weak};
 
 use tidemark_client::{admin::OffsetSpec, wire::broker::kind};
 use tidemark_server::metrics::Registry;
@@ -13,6 +13,7 @@ pub(super) async fn page(probe: &Probe) -> String {
     let registry = Registry::new();
     add_topics(probe, &registry);
     add_health(probe, &registry);
+    probe.tables.get().and_then(Weak::upgrade).into_iter().for_each(|tables| tables.add_metrics(&registry));
     let mut lags = lags(probe).await;
     lags.sort_by_key(|(_, lag)| -lag);
     let (named, others) = lags.split_at(probe.names_max.min(lags.len()));

@@ -1,6 +1,11 @@
 //! Answers `/ready?scope=broker` and completes `/metrics`. Nothing runs between two requests.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    net::Ipv4Addr,
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use futures_util::future::BoxFuture;
 use tidemark_bridge_http::BrokerProbe;
@@ -11,7 +16,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{connector::LocalClients, gateway_losses::GatewayLosses, named_metrics};
+use super::{connector::LocalClients, gateway_losses::GatewayLosses, named_metrics, tables::Tables};
 
 /// How long another broker may take.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -26,6 +31,7 @@ pub(super) struct Probe {
     pub state: LocalState,
     pub losses: Arc<GatewayLosses>,
     pub names_max: usize,
+    pub tables: OnceLock<Weak<Tables>>,
     clients: LocalClients,
     client: OnceCell<Client>,
     started: Instant,
@@ -41,6 +47,7 @@ impl Probe {
             losses: GatewayLosses::register(state.clone()),
             state,
             names_max,
+            tables: OnceLock::new(),
             clients,
             client,
             started: Instant::now(),

@@ -74,6 +74,10 @@ impl RequestContext {
         self.may(operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
+    pub(super) fn may_read_topic(&self, name: &str) -> bool {
+        self.may(Operation::Read, ResourceType::Topic, name)
+    }
+
     pub(super) fn may_describe_topic(&self, name: &str) -> bool {
         self.may(Operation::Describe, ResourceType::Topic, name)
     }

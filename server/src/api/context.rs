@@ -47,6 +47,9 @@ pub struct BrokerServices {
     pub fetch_sessions: FetchSessions,
     /// The routes that run on this broker.
     pub routes: super::RunningRoutes,
+    /// The writer of Iceberg tables in this process.
+    #[doc(hidden)]
+    pub tables: OnceLock<std::sync::Weak<dyn super::TableHost>>,
     /// The work on the store, if the broker has one.
     pub tiering: Option<Arc<crate::tiering::Tiering>>,
     /// The runner of background work.

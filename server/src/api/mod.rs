@@ -42,6 +42,7 @@ mod routes;
 mod self_service;
 mod send_away;
 mod share;
+mod tables;
 mod throttle;
 mod topic;
 mod topic_ids;
@@ -70,4 +71,6 @@ pub use refusal::Refusal;
 pub use reply::{HandlerAction, Part, Relay, Reply, ReplyFuture, ReplyHeader};
 pub use routes::{RouteReport, RouteReporter, RunningRoutes};
 pub(crate) use share::serve_queues;
+#[doc(hidden)]
+pub use tables::{FoundTable, TableHost};
 pub use txn_services::BrokerTxnServices;

@@ -114,16 +114,27 @@ impl BrokerServices {
     }
 
     pub(crate) fn sources_of_route(&self, image: &Image, route: &Route) -> RouteSources {
+        self.sources(image, (&route.principal, &route.address), &route.source.0, |topic| route.reads(topic))
+    }
+
+    /// Returns the topics of a pattern that are wanted, as a principal at an address sees them.
+    pub(crate) fn sources(
+        &self,
+        image: &Image,
+        (principal, address): (&str, &str),
+        pattern: &str,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> RouteSources {
         let mut sources = RouteSources::default();
-        let Some(principal) = Principal::parse(&route.principal) else { return sources };
-        let address = route.address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let Some(principal) = Principal::parse(principal) else { return sources };
+        let address = address.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let permissions = self.config.authorizer.as_ref().map(|own| own.permissions_in(image, &principal, address));
         let may =
             |operation, topic| permissions.as_ref().is_none_or(|own| own.allows(operation, ResourceType::Topic, topic));
         // Most topics of a pattern have the same settings, among which may be a large `.proto` file.
         let mut payload = Arc::<PayloadSettings>::default();
-        let prefix = route.source.0.split('*').next().unwrap_or_default();
-        for topic in image.topics_under(prefix).filter(|topic| route.reads(&topic.name)) {
+        let prefix = pattern.split('*').next().unwrap_or_default();
+        for topic in image.topics_under(prefix).filter(|topic| is_wanted(&topic.name)) {
             if !may(Operation::Read, &topic.name) {
                 sources.forbidden.insert(topic.name.clone(), may(Operation::Describe, &topic.name));
                 continue;

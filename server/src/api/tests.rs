@@ -141,6 +141,7 @@ fn broker_over(
         transactions,
         forward: None,
         routes: Default::default(),
+        tables: Default::default(),
         link: Default::default(),
         devices: Default::default(),
         mqtt: Default::default(),

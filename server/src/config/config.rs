@@ -60,6 +60,9 @@ pub struct Config {
     pub link: LinkSettings,
     /// The store for tiered topics and recovery points.
     pub remote: Option<crate::tiering::TieringConfig>,
+    /// How the broker reaches the buckets of Iceberg tables.
+    #[doc(hidden)]
+    pub store_access: tidemark_store::StoreConfig,
     /// The keys that neither Kafka nor Tidemark defines.
     pub unknown: Vec<String>,
     /// The settings that have no effect, for a reason that is harmless or unsafe.
@@ -158,6 +161,7 @@ impl Config {
             mirror: MirrorSettings::resolve(settings)?,
             link: LinkSettings::resolve(settings, plaintext)?,
             remote: super::remote::config(settings)?,
+            store_access: super::remote::store(settings),
             unknown: Vec::new(),
             unapplied: Unapplied::default(),
             security,

@@ -20,7 +20,7 @@ use crate::{
 
 /// Reads the broker's state without waiting.
 #[derive(Debug, Clone)]
-pub struct LocalState(Arc<BrokerServices>);
+pub struct LocalState(pub(super) Arc<BrokerServices>);
 
 impl Node {
     /// Returns the state for probes.

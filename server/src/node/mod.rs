@@ -10,6 +10,7 @@ mod local_access;
 mod local_connector;
 mod local_link;
 mod local_state;
+mod local_tables;
 mod metadata_log;
 mod metrics_page;
 #[allow(clippy::module_inception, reason = "the file is named after the module's main type")]

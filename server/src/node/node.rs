@@ -155,6 +155,7 @@ impl Node {
             forward: links.map(|links| Arc::new(links) as Arc<dyn Forward>),
             metrics: HandlerMetrics::new(&registry),
             routes: Default::default(),
+            tables: Default::default(),
             link: Default::default(),
             devices: Default::default(),
             mqtt: Default::default(),

@@ -74,7 +74,7 @@ pub enum TaskKind {
     Link,
     /// Does the work that the connections of MQTT and of devices share.
     Gateway,
-    /// Runs one route.
+    /// Runs one route, or writes one Iceberg table.
     Route,
     /// Waits for SIGTERM and Ctrl-C.
     Signals,

@@ -11,15 +11,39 @@ use super::{
     settings::{Settings, given, invalid, is_plain, parse_url},
     target::{Provider, Target},
 };
-use crate::StoreError;
+use crate::{StoreConfig, StoreError};
+
+/// What a reader with keys of its own needs to find an S3 server.
+#[derive(Debug, Clone)]
+pub struct S3Server {
+    /// It is `None` for Amazon's own.
+    pub endpoint: Option<String>,
+    /// The region of the bucket.
+    pub region: String,
+    /// Whether the bucket is a part of the path, and not of the host name.
+    pub has_bucket_in_path: bool,
+}
+
+impl S3Server {
+    /// Takes the settings, or else the variables of this process.
+    pub fn of(config: &StoreConfig) -> Self {
+        Self::with(&Settings { config, variables: &|name| std::env::var(name).ok() })
+    }
+
+    fn with(settings: &Settings<'_>) -> Self {
+        let region = settings.value(settings.config.region.as_deref(), &["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        let endpoint =
+            settings.value(settings.config.endpoint.as_deref(), &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
+        let has_bucket_in_path = endpoint.as_ref().is_some_and(|url| virtual_host(settings, url, "bucket") == Ok(None));
+        Self { endpoint, region: region.unwrap_or_else(|| "us-east-1".to_owned()), has_bucket_in_path }
+    }
+}
 
 pub(super) fn backend(settings: &Settings<'_>, bucket: &str) -> Result<Backend, StoreError> {
-    let region = settings.value(settings.config.region.as_deref(), &["AWS_REGION", "AWS_DEFAULT_REGION"]);
-    let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+    let S3Server { endpoint, region, .. } = S3Server::with(settings);
     if !is_plain(&region) {
         return Err(invalid(format!("`{region}` is not the name of a region, such as eu-central-1")));
     }
-    let endpoint = settings.value(settings.config.endpoint.as_deref(), &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
     let endpoint = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
     parse_url("the endpoint", &endpoint)?;
     let virtual_host = virtual_host(settings, &endpoint, bucket)?;

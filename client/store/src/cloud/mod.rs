@@ -25,5 +25,6 @@ mod refusal;
 mod settings;
 mod target;
 
+pub use amazon::S3Server;
 pub(crate) use cloud::CloudStore;
 pub(crate) use target::Provider;

@@ -143,8 +143,9 @@ impl DiskKeeper {
             return Ok(false);
         }
         let admin = self.probe.admin().await.ok_or("the broker cannot reach itself")?;
-        let readers =
-            Readers::query(&admin).await.map_err(|error| format!("the positions of readers are unknown: {error}"))?;
+        let readers = Readers::query(&admin, !self.probe.state.image().tables().is_empty())
+            .await
+            .map_err(|error| format!("the positions of readers are unknown: {error}"))?;
         let mut candidates = Vec::new();
         for history in &survey.histories {
             candidates.push(self.candidate(history, &readers).await?);

@@ -1,8 +1,10 @@
-//! Asks the cluster which groups, queues and routes have yet to read which records.
+//! Asks the cluster which groups, queues, routes and tables have yet to read which records.
 
 use std::collections::BTreeMap;
 
 use tidemark_client::{Admin, ClientError};
+use tidemark_messages::table::TablePositions;
+use tidemark_operations::table;
 
 /// Somebody who reads a partition.
 #[derive(Debug, Clone)]
@@ -22,7 +24,7 @@ pub(super) struct Readers(BTreeMap<(String, i32), Vec<Reader>>);
 const EVERY: i32 = -1;
 
 impl Readers {
-    pub async fn query(admin: &Admin) -> Result<Self, ClientError> {
+    pub async fn query(admin: &Admin, has_tables: bool) -> Result<Self, ClientError> {
         let mut readers = Self::default();
         for listed in admin.list_groups().await? {
             let (kind, offsets) = match listed.protocol_type.as_str() {
@@ -42,6 +44,14 @@ impl Readers {
                 }
                 for (partition, position) in (0..).zip(positions) {
                     readers.add((topic.to_owned(), partition), reader(position.offset));
+                }
+            }
+        }
+        let tables = if has_tables { table::describe(admin, true).await? } else { Vec::new() };
+        for table in tables {
+            for TablePositions { topic, offsets } in table.positions {
+                for (partition, offset) in (0..).zip(offsets) {
+                    readers.add((topic.clone(), partition), Reader { kind: "table", name: table.name.clone(), offset });
                 }
             }
         }

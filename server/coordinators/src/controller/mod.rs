@@ -47,6 +47,7 @@ mod security;
 mod serve;
 mod sessions;
 mod snapshot;
+mod tables;
 mod tenants;
 mod topic_restore;
 mod topics;

@@ -1,6 +1,8 @@
 //! Takes the metadata of a backup into a new cluster. Topics keep their ids, because sessions, routes, claims and mirrors
 //! refer to them. Their replicas are placed anew.
 
+use std::sync::Arc;
+
 use tidemark_wire::{
     backup::RestoredTopic,
     lifetime::Rule,
@@ -57,6 +59,7 @@ fn moment_of(record: &MetadataRecord) -> Moment {
         )
         | Record::ClientQuota { .. }
         | Record::Route { .. }
+        | Record::Table { .. }
         | Record::Tenant(_)
         | Record::Namespace { .. } => Moment::End,
         // The restore plans these anew.
@@ -267,6 +270,12 @@ impl Controller {
         if image.restore() == Restore::Loading(backup.id) {
             let mut records = backup.image.to_records();
             records.retain(|record| moment_of(record) == Moment::End);
+            // The old cluster may still be running, and must not write a table together with this one.
+            for record in &mut records {
+                if let MetadataRecord::Table { table: Some(table), .. } = record {
+                    Arc::make_mut(table).writer = self.random.uuid();
+                }
+            }
             records.push(MetadataRecord::Restore(finished));
             self.commit(&records).await?;
         } else if image.restore() != finished {

@@ -55,7 +55,8 @@ impl Controller {
     }
 
     /// Makes the active controller the owner of a job.
-    pub(crate) fn while_active(&self) -> While<'_> {
+    #[doc(hidden)]
+    pub fn while_active(&self) -> While<'_> {
         While::new(self.role_period.subscribe(), || self.active_controller() == Some(self.config.node_id))
     }
 

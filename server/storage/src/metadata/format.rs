@@ -72,7 +72,7 @@ static METADATA_RECORDS: &[(RangeInclusive<u8>, RangeInclusive<u8>, i16)] = &[
     (24..=28, 0..=0, 1),
     (25..=25, 1..=1, 2),
     (29..=33, 0..=0, 2),
-    (34..=38, 0..=0, 3),
+    (34..=39, 0..=0, 3),
 ];
 
 /// The family, its numbers, and the first level.

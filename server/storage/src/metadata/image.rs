@@ -31,6 +31,7 @@ use super::{
     route::{ROUTE_STATE_PREFIX, Route},
     security::{Security, Users},
     shared_map::ListedMap,
+    table::Table,
     tenants::Tenants,
     topic::{NO_BROKER, PartitionInfo, Topic},
     undo::{Undo, UndoRecord},
@@ -55,6 +56,7 @@ pub struct Image {
     security: Security,
     tenants: Arc<Tenants>,
     routes: Arc<BTreeMap<String, Arc<Route>>>,
+    tables: Arc<BTreeMap<String, Arc<Table>>>,
     namespaces: Map<String, Namespace>,
     restore: Restore,
     losses: Losses,
@@ -129,6 +131,10 @@ impl Image {
                 drop(Arc::make_mut(&mut self.routes).insert(name.clone(), route.clone()))
             }
             MetadataRecord::Route { name, route: None } => drop(Arc::make_mut(&mut self.routes).remove(name)),
+            MetadataRecord::Table { name, table: Some(table) } => {
+                drop(Arc::make_mut(&mut self.tables).insert(name.clone(), table.clone()))
+            }
+            MetadataRecord::Table { name, table: None } => drop(Arc::make_mut(&mut self.tables).remove(name)),
             MetadataRecord::Namespace { name, namespace: Some(own) } => self.namespaces.insert_mut(name.clone(), *own),
             MetadataRecord::Namespace { name, namespace: None } => _ = self.namespaces.remove_mut(name),
             MetadataRecord::Security(record) => self.security.apply(record),
@@ -465,6 +471,12 @@ impl Image {
     /// The routes by name.
     pub fn routes(&self) -> &BTreeMap<String, Arc<Route>> {
         &self.routes
+    }
+
+    /// The Iceberg tables by name.
+    #[doc(hidden)]
+    pub fn tables(&self) -> &BTreeMap<String, Arc<Table>> {
+        &self.tables
     }
 
     /// Whether a route keeps its positions in this topic.

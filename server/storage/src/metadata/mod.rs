@@ -26,6 +26,7 @@ mod restore;
 mod route;
 mod security;
 mod shared_map;
+mod table;
 mod tenants;
 mod topic;
 pub mod topic_config;
@@ -58,6 +59,8 @@ pub use repair::Repair;
 pub use restore::Restore;
 pub use route::{ROUTE_STATE_PREFIX, Route, RouteTopic};
 pub use security::{SecurityRecord, Users};
+#[doc(hidden)]
+pub use table::Table;
 #[doc(hidden)]
 pub use tenants::{Tenant, TenantRecord, Tenants};
 pub use tidemark_record::fields::{FieldReader, FieldWriter};

@@ -13,7 +13,7 @@ use uuid::Uuid;
 pub use encoding::RecordError;
 
 use super::{
-    Namespace, Route,
+    Namespace, Route, Table,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -201,6 +201,14 @@ pub enum MetadataRecord {
         name: String,
         /// Its definition, or `None` to remove it.
         route: Option<Arc<Route>>,
+    },
+    /// Adds or removes an Iceberg table.
+    #[doc(hidden)]
+    Table {
+        /// The name of the table.
+        name: String,
+        /// Its definition, or `None` to remove it.
+        table: Option<Arc<Table>>,
     },
     /// Adds, changes or removes a namespace.
     Namespace {

@@ -80,6 +80,9 @@ impl Image {
             capacities.map(|(&broker_id, &replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),
         );
         records.extend(self.routes.iter().map(route_record).chain(self.namespaces.iter().map(namespace_record)));
+        for (name, table) in self.tables.iter() {
+            records.push(MetadataRecord::Table { name: name.clone(), table: Some(table.clone()) });
+        }
         records.extend(self.security.to_records().map(MetadataRecord::Security));
         records.extend(self.tenants.to_records().map(MetadataRecord::Tenant));
         records.extend(self.defaults.to_records().map(MetadataRecord::Defaults));

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::MetadataRecord;
 use crate::metadata::{
-    FieldReader, FieldWriter, Namespace, Route,
+    FieldReader, FieldWriter, Namespace, Route, Table,
     broker::{Endpoint, ListenerEndpoint},
     client_quota::{EntityType, QuotaEntity, QuotaValue},
     config_owner::ConfigOwner,
@@ -59,7 +59,8 @@ const UNDO: u8 = 35;
 const DAMAGED_SLICE: u8 = 36;
 const REPAIR: u8 = 37;
 const TENANT: u8 = 38;
-const KINDS: std::ops::RangeInclusive<u8> = 1..=TENANT;
+const TABLE: u8 = 39;
+const KINDS: std::ops::RangeInclusive<u8> = 1..=TABLE;
 
 /// Newest version of a kind.
 const fn version_of(kind: u8) -> u8 {
@@ -106,6 +107,7 @@ impl MetadataRecord {
             Self::MirroredOffsets { .. } => MIRRORED_OFFSETS,
             Self::BrokerCapacity { .. } => BROKER_CAPACITY,
             Self::Route { .. } => ROUTE,
+            Self::Table { .. } => TABLE,
             Self::Namespace { .. } => NAMESPACE,
             Self::Restore(_) => RESTORE,
             Self::Remote(_) => REMOTE,
@@ -162,6 +164,11 @@ impl MetadataRecord {
                 out.text(name);
                 out.flag(route.is_some());
                 route.iter().for_each(|route| route.write(&mut out));
+            }
+            Self::Table { name, table } => {
+                out.text(name);
+                out.flag(table.is_some());
+                table.iter().for_each(|table| table.write(&mut out));
             }
             Self::TopicConfig { topic_id, key, value } => {
                 out.uuid(topic_id);
@@ -388,6 +395,10 @@ fn record(body: &mut FieldReader, kind: u8, version: u8) -> Option<MetadataRecor
         ROUTE => MetadataRecord::Route {
             name: body.text()?,
             route: if body.flag()? { Some(Route::read(body, version)?.into()) } else { None },
+        },
+        TABLE => MetadataRecord::Table {
+            name: body.text()?,
+            table: if body.flag()? { Some(Table::read(body)?.into()) } else { None },
         },
         ACL..=LOGIN_SECRET => MetadataRecord::Security(SecurityRecord::read(body, kind)?),
         10 => MetadataRecord::UnfenceBroker { broker_id: body.int()?, incarnation: body.uuid()? },

@@ -111,6 +111,13 @@ fn of_mirrors() -> impl Strategy<Value = MetadataRecord> {
         (text(), proptest::option::of(limits))
             .prop_map(|(name, namespace)| MetadataRecord::Namespace { name, namespace }),
         (text(), proptest::option::of(route)).prop_map(|(name, route)| MetadataRecord::Route { name, route }),
+        (text(), proptest::option::of((text(), id(), any::<u32>()))).prop_map(|(name, table)| {
+            let table = table.map(|(location, writer, ms)| {
+                let interval = std::time::Duration::from_millis(ms.into());
+                Arc::new(Table { location, writer, interval, ..Default::default() })
+            });
+            MetadataRecord::Table { name, table }
+        }),
         (id(), mirror).prop_map(|(topic_id, mirror)| MetadataRecord::TopicMirror { topic_id, mirror }),
         (0..4, any::<u32>())
             .prop_map(|(broker_id, replicas_max)| MetadataRecord::BrokerCapacity { broker_id, replicas_max }),

@@ -1,0 +1,7 @@
+//! `tidemark table`, with one file per subcommand.
+
+mod command;
+mod create;
+mod list;
+
+pub(crate) use command::TableCommand;
