@@ -20,6 +20,7 @@ mod console;
 mod devices;
 mod durable;
 mod http;
+mod iceberg;
 mod queues;
 mod records;
 mod rest;

@@ -156,7 +156,7 @@ groups:
           runbook: docs/alerts.md#tidemarkrecordslost
 
       - alert: TidemarkNeedsAttention
-        expr: max by (job, kind) (tidemark_problems{kind!~"loss|route|restore|certificate|damage|disk|clock|dead-records"}) > 0
+        expr: max by (job, kind) (tidemark_problems{kind!~"loss|route|table|restore|certificate|damage|disk|clock|dead-records"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -178,6 +178,14 @@ groups:
         annotations:
           summary: 'A route of {{ $labels.job }} copies nothing.'
           runbook: docs/alerts.md#tidemarkroutefailing
+
+      - alert: TidemarkTableBehind
+        expr: max by (job) (tidemark_problems{kind="table"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'An Iceberg table of {{ $labels.job }} gets no rows, or is behind.'
+          runbook: docs/alerts.md#tidemarktablebehind
 
       - alert: TidemarkRestoreUnconfirmed
         expr: max by (job) (tidemark_retention_paused) > 0

@@ -1,9 +1,9 @@
-//! Lists mirrored topics, and lists, creates and deletes the routes between topics.
+//! Lists mirrored topics and Iceberg tables, and lists, creates and deletes the routes between topics.
 
 use serde_json::{Value, json};
 use tidemark_client::{ClientError, admin::NewRoute};
 use tidemark_link::copies::{self, StoreError};
-use tidemark_operations::route;
+use tidemark_operations::{route, table};
 use tidemark_query::{Clauses, Query, position::Position};
 
 use super::call::{Call, refusal, wrong_member};
@@ -21,6 +21,11 @@ pub(super) async fn mirrors(call: &Call) -> Result<Value, Problem> {
     Ok(
         json!({"copies": copies.into_iter().map(|(object, _)| object).collect::<Value>(), "now_ms": call.bridge.now_ms()}),
     )
+}
+
+pub(super) async fn tables(call: &Call) -> Result<Value, Problem> {
+    let tables = table::describe(&call.admin, false).await.map_err(refusal)?;
+    Ok(json!({"tables": tables.iter().map(table::to_json).collect::<Value>(), "now_ms": call.bridge.now_ms()}))
 }
 
 pub(super) async fn routes(call: &Call) -> Result<Value, Problem> {

@@ -24,7 +24,7 @@ use crate::{
 type Row = (Method, &'static str, &'static str, &'static str, &'static [(&'static str, &'static str)], Handler);
 
 #[rustfmt::skip]
-static ROWS: [Row; 34] = [
+static ROWS: [Row; 35] = [
     (Method::GET, "/v1/admin/session", "getSession", "Returns who the caller is, and what this bridge offers.",
         &[], |call| async { Ok(session(call)) }.boxed()),
     (Method::GET, "/v1/admin/cluster", "getClusterState", "Returns what needs attention, and the brokers.",
@@ -74,6 +74,8 @@ static ROWS: [Row; 34] = [
         |call| copying::create_route(call).boxed()),
     (Method::DELETE, "/v1/admin/routes/{route}", "deleteRoute", "Deletes a route, and keeps its target.",
         &[], |call| copying::delete_route(call).boxed()),
+    (Method::GET, "/v1/admin/tables", "listTables", "Lists the Iceberg tables with their rows, lag and problems.",
+        &[], |call| copying::tables(call).boxed()),
     (Method::GET, "/v1/admin/users", "listUsers", "Lists the users that have a password in the cluster.",
         &[], |call| access::users(call).boxed()),
     (Method::POST, "/v1/admin/users:delete", "deleteUser", "Deletes a user's password, and keeps the ACLs.",

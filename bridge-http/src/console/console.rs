@@ -36,6 +36,7 @@ const PARTS: &[(&str, &str)] = included! {
     "pages/overview.js" "pages/partitions.js" "pages/reset.js" "pages/settings.js" "pages/tenants.js"
     "pages/queue.js" "pages/topic.js" "pages/topics.js"
     "pages/mqtt.js" "pages/tree.js" "pages/access.js" "pages/consumers.js" "pages/mirrors.js" "pages/routes.js"
+    "pages/tables.js"
     "records/actions.js" "records/fields.js" "records/live.js" "records/plot.js" "records/range.js"
     "records/reader.js" "records/rows.js" "records/search.js" "records/sums.js" "records/binary.js"
     "records/newest.js" "records/words.js"

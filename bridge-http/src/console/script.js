@@ -13,6 +13,7 @@ import { mirrorsPage } from './pages/mirrors.js';
 import { mqttPage } from './pages/mqtt.js';
 import { overviewPage } from './pages/overview.js';
 import { routesPage } from './pages/routes.js';
+import { tablesPage } from './pages/tables.js';
 import { tenantsPage } from './pages/tenants.js';
 import { topicPage } from './pages/topic.js';
 import { topicsPage } from './pages/topics.js';
@@ -25,6 +26,7 @@ const PAGES = new Map([
   ['topics', [topicsPage, topicPage]],
   ['groups', [groupsPage, groupPage]],
   ['routes', [routesPage]],
+  ['tables', [tablesPage]],
   ['mirrors', [mirrorsPage]],
 ['edges', [edgesPage]],
   ['mqtt', [mqttPage]],

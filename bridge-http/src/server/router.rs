@@ -18,7 +18,7 @@ use crate::{
         error::{Kind, Problem},
         path,
     },
-    queues, rest, streams,
+    iceberg, queues, rest, streams,
 };
 
 /// Returns the rows of all modules.
@@ -41,6 +41,7 @@ pub(crate) fn table() -> Vec<Route> {
         devices::management::routes(),
         durable::routes(),
         rest::routes(),
+        iceberg::routes(),
         admin::routes(),
         console::routes(),
     ];
