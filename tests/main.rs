@@ -24,6 +24,7 @@ mod faults;
 mod fleet;
 mod groups;
 mod history;
+mod iceberg;
 mod jobs;
 mod mirror;
 mod mirror_maker;

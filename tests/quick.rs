@@ -94,6 +94,10 @@ mod groups {
     pub mod setup;
     pub mod transactions;
 }
+mod iceberg {
+    pub mod catalogue;
+    pub mod setup;
+}
 mod mirror {
     pub mod pair;
     pub mod promotion;

@@ -99,7 +99,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "cluster",
             "topic",
             "consume quota",
-            "backup cert export group health mirror partition queue route txn user",
+            "backup cert export group health mirror partition queue route table txn user",
             "store",
             "connect deletion log",
             "completion logging report signals",
@@ -114,7 +114,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
         &[
             "lib",
             "server",
-            "admin console devices durable queues rest streams",
+            "admin console devices durable iceberg queues rest streams",
             "upload",
             "bridge",
             "records",
@@ -367,6 +367,7 @@ pub const PACKAGES: &[(&str, &[&str])] = &[
         "bridge-http",
         &[
             "tidemark-link",
+            "tidemark-messages",
             "tidemark-operations",
             "tidemark-devices",
             "tidemark-gateway",
@@ -456,6 +457,7 @@ pub const CONFINED: &[(&str, &[&str])] = &[
     ),
     ("x509_parser", &["server/src/auth/", "client/", "server/authority/", "src/cert/", "tests/"]),
     ("parquet", &["client/table/", "tests/"]),
+    ("apache_avro", &["server/export/src/iceberg/", "tests/"]),
     ("object_store", &["client/store/"]),
     ("bcrypt", &["server/devices/src/password.rs"]),
     ("axum", &["bridge-http/"]),

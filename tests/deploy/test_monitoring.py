@@ -59,6 +59,7 @@ FAULTS = [
     ("RouteFailing", "routes_failing", "1+0"),
     ("NeedsAttention", "problems", "1+0"),
     ("DeadRecords", 'problems kind="dead-records"', "1+0"),
+    ("TableBehind", 'problems kind="table"', "1+0"),
     ("RecordsLost", "losses", "1+0"),
     ("RestoreUnconfirmed", "retention_paused", "1+0"),
     ("UploadsOverdue", "store_overdue_seconds", "0+60"),

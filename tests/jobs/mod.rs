@@ -1,5 +1,5 @@
 //! Every background job meets a failing step, a change of its owner, a damaged batch and a gap.
 
-mod damage;
+pub mod damage;
 mod sites;
 mod table;

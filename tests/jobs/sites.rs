@@ -80,6 +80,8 @@ impl Sites {
         {
             cli(first, line).success();
         }
+        cli(first, &format!("table create lake --from t --to file://{}", self.list.with_file_name("lake").display()))
+            .success();
         for line in ["produce gone 1", "topic delete gone"] {
             cli(first, line).success();
         }

@@ -14,3 +14,4 @@ pub mod quotas;
 mod routes;
 mod secrets;
 mod stores;
+mod tables;

@@ -33,6 +33,7 @@ use tidemark_messages::{
     access::AlterAccessRequest,
     repair::ManageRepairRequest,
     store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
+    table::{AlterTableRequest, DescribeTablesRequest, LoadTableRequest},
 };
 use uuid::Uuid;
 
@@ -177,7 +178,7 @@ fn queue_cases(copy_id: Uuid) -> Vec<Case> {
     ]
 }
 
-fn administrators_cases() -> [Case; 26] {
+fn administrators_cases() -> [Case; 29] {
     let queue = (3, "importers");
     [
         case::<PauseCommitsRequest>(|_, _| {}).needs(ALTER, CLUSTER),
@@ -193,6 +194,9 @@ fn administrators_cases() -> [Case; 26] {
         case::<ManageRepairRequest>(|request, _| request.action = tidemark_messages::repair::TURN_ON)
             .needs(ALTER, CLUSTER),
         case::<AlterAccessRequest>(|request, _| request.name = "other".into()).needs(ALTER, CLUSTER),
+        case::<AlterTableRequest>(|_, _| {}).needs(ALTER, CLUSTER),
+        case::<DescribeTablesRequest>(|_, _| {}),
+        case::<LoadTableRequest>(|_, _| {}),
         case::<NoteDamageRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<SurveyStoreRequest>(|_, _| {}).needs(ALTER, CLUSTER),
         case::<PurgeTopicRequest>(|request, _| request.name = "purged".into()).needs(DELETE, (2, "purged")),

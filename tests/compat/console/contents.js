@@ -1,5 +1,6 @@
-// Checks that lists, counts and downloads agree, and visits words, bytes, headers, consumers and routes.
+// Checks that lists, counts and downloads agree, and visits words, bytes, headers, consumers, routes and tables.
 const fs = require('node:fs');
+const os = require('node:os');
 const { assert, broker, walk } = require('./walk');
 
 walk(async (visit) => {
@@ -109,6 +110,14 @@ walk(async (visit) => {
   await press('Delete fresh');
   await press('Delete the route');
   await see('There are no routes');
+  await follow('Tables');
+  await see('There are no tables');
+  const lake = fs.mkdtempSync(`${os.tmpdir()}/lake-`);
+  own.cli(`table create history --from recent --to file://${lake}`);
+  await row(/^history recent → file:\S+ running 100 \d+ .* 0 /);
+  await inspect('tables');
+  own.cli('table delete history');
+  fs.rmSync(lake, { recursive: true });
   await follow('Mirrors');
   await see('no mirrored topics');
   await go('#/access?tab=acls');

@@ -105,6 +105,7 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
             "{group}" => "g",
             "{instance}" => "a",
             "{secret}" => SECRET,
+            "{namespace}" => "default",
             _ if segment.starts_with('{') => "s",
             _ => segment,
         });
@@ -121,9 +122,12 @@ fn every_described_route_rejects_a_bad_login_and_a_user_without_acls() {
             } else if ["/telemetry", "/event", "/command"].iter().any(|start| path.starts_with(start)) {
                 // A user is not a device.
                 bob.expect(401, &line, body);
+            } else if method == "GET" && template.ends_with("{table}") {
+                // The catalogue does not reveal which tables exist.
+                bob.expect(404, &line, body);
             } else if method == "GET"
                 && !GUARDED_LISTS.contains(&&*path)
-                && !template.replace("{cluster}", "").contains('{')
+                && !template.replace("{cluster}", "").replace("{namespace}", "").contains('{')
             {
                 let list = bob.expect(200, &line, body).json().to_string();
                 assert!(!list.contains("\"t\""), "{line}: {list}");

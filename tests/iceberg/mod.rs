@@ -1,0 +1,10 @@
+//! Iceberg tables that a cluster writes. `tests/compat/iceberg` reads them with other projects' readers.
+
+mod catalogue;
+mod faults;
+mod lag;
+mod locations;
+mod restores;
+mod rows;
+pub mod setup;
+mod upkeep;

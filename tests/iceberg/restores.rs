@@ -1,0 +1,89 @@
+//! A table has each record once, although a log returns to an earlier state.
+
+use super::setup::*;
+use crate::{
+    brokers::ThreeBrokers,
+    edge::sites::{await_output, core, join},
+    fleet::setup::Image,
+    operations::setup::{Backups, replaced},
+};
+
+#[test]
+fn a_restored_core_skips_what_its_edge_sends_again_and_takes_new_records_at_old_offsets() {
+    let (options, bucket) = (core(""), Bucket::file());
+    let old = options.clone().start();
+    let edge = join(&old, "plant", "");
+    write(&edge, "t", &readings(0..10));
+    write(&old, "t", &readings(10..20));
+    create(&old, &bucket, "");
+    await_readings(&old, &bucket, &[0..20]);
+    let backups = Backups::of(&old);
+    write(&edge, "t", &readings(20..30));
+    write(&old, "t", &readings(30..40));
+    await_readings(&old, &bucket, &[0..40]);
+
+    let new = replaced(options, &backups, old);
+    write(&edge, "t", &readings(40..50));
+    await_output(&new, "consume plant.t", "49");
+    // These end below the table's position, at it, and beyond it.
+    write(&new, "t", &readings(50..55));
+    cli(&new, "backup confirm");
+    await_readings(&new, &bucket, &[0..55]);
+    write(&new, "t", &readings(55..60));
+    await_readings(&new, &bucket, &[0..60]);
+    write(&new, "t", &readings(60..70));
+    await_readings(&new, &bucket, &[0..70]);
+}
+
+#[test]
+fn a_drill_leaves_the_table_alone_and_a_confirmed_restore_takes_it_from_the_old_cluster() {
+    let (old, new, bucket) = (broker().start(), broker().start(), Bucket::file());
+    write(&old, "t", &readings(0..10));
+    create(&old, &bucket, "");
+    let backups = Backups::of(&old);
+    backups.run(&new, "restore").success();
+    // The new log gets exactly as far as the table.
+    write(&new, "t", &readings(20..30));
+    await_remark(&new, "backup confirm");
+    write(&old, "t", &readings(10..20));
+    await_readings(&old, &bucket, &[0..20]);
+    cli(&new, "backup confirm").success();
+    await_remark(&old, "has taken it over");
+    write(&old, "t", &readings(900..910));
+    await_readings(&new, &bucket, &[0..30]);
+}
+
+#[test]
+fn a_broker_returns_to_an_older_disk_image() {
+    let (broker, bucket) = (broker().start(), Bucket::file());
+    write(&broker, "t", &readings(0..10));
+    create(&broker, &bucket, "");
+    let (image, broker) = Image::of(broker);
+    write(&broker, "t", &readings(10..20));
+    await_readings(&broker, &bucket, &[0..20]);
+    cli(&broker, "table delete lake").success();
+    // Both starts from the image use the same leader epoch, and the log passes the table before that looks at it.
+    let away = bucket.path().unwrap().join("away");
+    std::fs::rename(bucket.path().unwrap().join("metadata"), &away).unwrap();
+    let broker = image.roll_back(broker);
+    write(&broker, "t", &readings(20..40));
+    std::fs::rename(away, bucket.path().unwrap().join("metadata")).unwrap();
+    await_readings(&broker, &bucket, &[0..40]);
+}
+
+#[test]
+fn the_next_controller_continues_the_table() {
+    let (mut three, bucket) = (ThreeBrokers::start(), Bucket::file());
+    cli(three.broker(1), "topic create t -p 3 --replication-factor 3").success();
+    create(three.broker(1), &bucket, "");
+    for round in 0..3 {
+        let controller = three.controller();
+        let other = controller % 3 + 1;
+        write(three.broker(other), "t", &readings(round * 20..round * 20 + 10));
+        three.kill(controller);
+        write(three.broker(other), "t", &readings(round * 20 + 10..round * 20 + 20));
+        await_readings(three.broker(other), &bucket, &[0..round * 20 + 20]);
+        three.start_again(&[controller]);
+        crate::fleet::setup::await_health(three.broker(controller));
+    }
+}
