@@ -12,7 +12,7 @@ fn the_catalogue_serves_the_newest_metadata_and_refuses_changes() {
     let (broker, bucket) = (broker().http().start(), Bucket::file());
     write(&broker, "t", &readings(0..10));
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..10]);
+    await_readings(&broker, &bucket, 0..10);
     let mut http = Http::open(&broker);
     assert_eq!(http.get("/iceberg/v1/namespaces").json(), json!({"namespaces": [["default"]]}));
     assert_eq!(http.get("/iceberg/v1/namespaces?parent=default").json(), json!({"namespaces": []}));

@@ -11,14 +11,14 @@ fn at_every_request(disturb: impl Fn(Broker, &Proxy, usize) -> Broker) {
     let mut broker = with_keys(broker(), &proxied).start();
     write(&broker, "t", &readings(0..5));
     create(&broker, &bucket, "--every 1h --keep-snapshots 1s");
-    await_readings(&broker, &bucket, &[0..5]);
+    await_readings(&broker, &bucket, 0..5);
     for number in 0.. {
         let written = 5 * number as u64 + 10;
         write(&broker, "t", &readings(written - 5..written));
         broker.kill();
         proxy.reset();
         broker = disturb(broker, &proxy, number);
-        await_readings(&broker, &bucket, &[0..written]);
+        await_readings(&broker, &bucket, 0..written);
         let requests = proxy.requests();
         let has_rows = requests.iter().position(|request| request.name.starts_with("data/") && request.bytes > 0);
         // The manifest, its list, the state, the metadata and the hint follow the data.

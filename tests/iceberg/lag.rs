@@ -13,7 +13,7 @@ fn the_check_the_console_and_the_metrics_show_the_lag_while_the_store_is_away() 
     cli(&broker, "topic create t -c retention.ms=8000").success();
     write(&broker, "t", &readings(0..10));
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..10]);
+    await_readings(&broker, &bucket, 0..10);
     let [folder, away] = ["metadata", "away"].map(|name| bucket.path().unwrap().join(name));
     fs::rename(&folder, &away).unwrap();
     await_problem(&broker, "the table lake gets no rows");
@@ -25,7 +25,7 @@ fn the_check_the_console_and_the_metrics_show_the_lag_while_the_store_is_away() 
         until(series, || broker.metrics().contains(series));
     }
     fs::rename(away, folder).unwrap();
-    await_readings(&broker, &bucket, &[0..17]);
+    await_readings(&broker, &bucket, 0..17);
     await_health(&broker);
 }
 
@@ -36,8 +36,8 @@ fn a_table_does_not_wait_for_its_interval_if_retention_would_come_first() {
         cli(&broker, &format!("topic create t -c {setting}")).success();
         write(&broker, "t", &readings(0..1));
         create(&broker, &bucket, "--every 1h");
-        await_readings(&broker, &bucket, &[0..1]);
+        await_readings(&broker, &bucket, 0..1);
         write(&broker, "t", &readings(1..100));
-        await_readings(&broker, &bucket, &[0..100]);
+        await_readings(&broker, &bucket, 0..100);
     }
 }

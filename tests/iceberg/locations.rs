@@ -40,13 +40,13 @@ fn another_cluster_must_adopt_a_table_and_then_the_first_one_stops() {
     let (first, second, bucket) = (broker().start(), broker().start(), Bucket::file());
     write(&first, "t", &readings(0..10));
     create(&first, &bucket, "");
-    await_readings(&first, &bucket, &[0..10]);
+    await_readings(&first, &bucket, 0..10);
     write(&second, "t", &readings(10..15));
     run(&second, &format!("table create lake --from t --to {}", bucket.url())).fails_with("--adopt");
     create(&second, &bucket, "--adopt");
     await_problem(&first, "has taken it over");
     write(&first, "t", &readings(900..901));
-    await_readings(&second, &bucket, &[0..15]);
+    await_readings(&second, &bucket, 0..15);
 }
 
 #[test]
@@ -54,12 +54,12 @@ fn a_commit_of_another_program_stops_the_table_until_it_is_undone() {
     let (broker, bucket) = (broker().start(), Bucket::file());
     write(&broker, "t", &readings(0..10));
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..10]);
+    await_readings(&broker, &bucket, 0..10);
     let foreign = bucket.path().unwrap().join("metadata/v50.metadata.json");
     fs::write(&foreign, metadata(&bucket).to_string()).unwrap();
     await_problem(&broker, "another program has written");
     write(&broker, "t", &readings(10..20));
     fs::remove_file(foreign).unwrap();
-    await_readings(&broker, &bucket, &[0..20]);
+    await_readings(&broker, &bucket, 0..20);
     await_health(&broker);
 }

@@ -1,5 +1,8 @@
 //! A table has each record once, although a log returns to an earlier state.
 
+use harness::topics;
+use tidemark_record::Compression;
+
 use super::setup::*;
 use crate::{
     brokers::ThreeBrokers,
@@ -16,11 +19,11 @@ fn a_restored_core_skips_what_its_edge_sends_again_and_takes_new_records_at_old_
     write(&edge, "t", &readings(0..10));
     write(&old, "t", &readings(10..20));
     create(&old, &bucket, "");
-    await_readings(&old, &bucket, &[0..20]);
+    await_readings(&old, &bucket, 0..20);
     let backups = Backups::of(&old);
     write(&edge, "t", &readings(20..30));
     write(&old, "t", &readings(30..40));
-    await_readings(&old, &bucket, &[0..40]);
+    await_readings(&old, &bucket, 0..40);
 
     let new = replaced(options, &backups, old);
     write(&edge, "t", &readings(40..50));
@@ -28,11 +31,11 @@ fn a_restored_core_skips_what_its_edge_sends_again_and_takes_new_records_at_old_
     // These end below the table's position, at it, and beyond it.
     write(&new, "t", &readings(50..55));
     cli(&new, "backup confirm");
-    await_readings(&new, &bucket, &[0..55]);
+    await_readings(&new, &bucket, 0..55);
     write(&new, "t", &readings(55..60));
-    await_readings(&new, &bucket, &[0..60]);
+    await_readings(&new, &bucket, 0..60);
     write(&new, "t", &readings(60..70));
-    await_readings(&new, &bucket, &[0..70]);
+    await_readings(&new, &bucket, 0..70);
 }
 
 #[test]
@@ -46,11 +49,11 @@ fn a_drill_leaves_the_table_alone_and_a_confirmed_restore_takes_it_from_the_old_
     write(&new, "t", &readings(20..30));
     await_remark(&new, "backup confirm");
     write(&old, "t", &readings(10..20));
-    await_readings(&old, &bucket, &[0..20]);
+    await_readings(&old, &bucket, 0..20);
     cli(&new, "backup confirm").success();
     await_remark(&old, "has taken it over");
     write(&old, "t", &readings(900..910));
-    await_readings(&new, &bucket, &[0..30]);
+    await_readings(&new, &bucket, 0..30);
 }
 
 #[test]
@@ -60,7 +63,7 @@ fn a_broker_returns_to_an_older_disk_image() {
     create(&broker, &bucket, "");
     let (image, broker) = Image::of(broker);
     write(&broker, "t", &readings(10..20));
-    await_readings(&broker, &bucket, &[0..20]);
+    await_readings(&broker, &bucket, 0..20);
     cli(&broker, "table delete lake").success();
     // Both starts from the image use the same leader epoch, and the log passes the table before that looks at it.
     let away = bucket.path().unwrap().join("away");
@@ -68,7 +71,7 @@ fn a_broker_returns_to_an_older_disk_image() {
     let broker = image.roll_back(broker);
     write(&broker, "t", &readings(20..40));
     std::fs::rename(away, bucket.path().unwrap().join("metadata")).unwrap();
-    await_readings(&broker, &bucket, &[0..40]);
+    await_readings(&broker, &bucket, 0..40);
 }
 
 #[test]
@@ -82,8 +85,30 @@ fn the_next_controller_continues_the_table() {
         write(three.broker(other), "t", &readings(round * 20..round * 20 + 10));
         three.kill(controller);
         write(three.broker(other), "t", &readings(round * 20 + 10..round * 20 + 20));
-        await_readings(three.broker(other), &bucket, &[0..round * 20 + 20]);
+        await_readings(three.broker(other), &bucket, 0..round * 20 + 20);
         three.start_again(&[controller]);
         crate::fleet::setup::await_health(three.broker(controller));
     }
+}
+
+#[test]
+fn a_topic_that_is_filled_again_adds_only_the_records_that_differ() {
+    let (broker, bucket) = (broker().start(), Bucket::file());
+    let fill = |values: [&str; 5]| {
+        topics::append(
+            &broker,
+            [(0, topics::batch(Compression::None, values.map(|value| (1_790_000_000_000, value))))],
+        );
+    };
+    topics::create(&broker, 1);
+    let (odd, not_a_number) = (r#"{"n":3,"s":{"a":1},"s":2}"#, r#"{"n":4,"v":"NaN"}"#);
+    fill([r#"{"n":0,"v":1}"#, r#"{"n":1,"v":1}"#, r#"{"n":2,"v":1}"#, odd, not_a_number]);
+    create(&broker, &bucket, "");
+    await_readings(&broker, &bucket, 0..5);
+    // The field gets a further column, which the first rows lack.
+    topics::write(&broker, 0, &[r#"{"n":5,"v":"off"}"#]);
+    await_readings(&broker, &bucket, 0..6);
+    topics::recreate(&broker, 1);
+    fill([r#"{"n":0,"v":1}"#, r#"{"n":1,"v":2}"#, r#"{"n":2,"v":1,"more":1}"#, odd, not_a_number]);
+    await_readings(&broker, &bucket, (0..2).chain(1..3).chain(2..6));
 }

@@ -26,13 +26,13 @@ fn a_table_begins_with_the_tiered_history_and_takes_new_topics_and_partitions() 
     delete_below(&broker, "t", 0, 10);
     write(&broker, "other", &readings(900..901));
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[10..100]);
+    await_readings(&broker, &bucket, 10..100);
     cli(&broker, "topic create new.t -p 2").success();
     write(&broker, "new.t", &readings(100..150));
-    await_readings(&broker, &bucket, &[10..150]);
+    await_readings(&broker, &bucket, 10..150);
     cli(&broker, "topic set new.t -p 5").success();
     write(&broker, "new.t", &readings(150..200));
-    await_readings(&broker, &bucket, &[10..200]);
+    await_readings(&broker, &bucket, 10..200);
     assert_eq!(listed(&broker)["rows"], 190);
     await_health(&broker);
 }
@@ -44,7 +44,7 @@ fn a_gap_a_bad_batch_and_a_deleted_topic_are_losses_that_stop_no_other_topic() {
         write(&broker, topic, &readings(numbers));
     }
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..30]);
+    await_readings(&broker, &bucket, 0..30);
     cli(&broker, "table delete lake").success();
     write(&broker, "a.t", &readings(30..40));
     delete_below(&broker, "a.t", 0, 14);
@@ -54,7 +54,7 @@ fn a_gap_a_bad_batch_and_a_deleted_topic_are_losses_that_stop_no_other_topic() {
     cli(&broker, "topic delete c.t").success();
     write(&broker, "c.t", &readings(50..55));
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..30, 34..55]);
+    await_readings(&broker, &bucket, (0..30).chain(34..55));
     for loss in
         ["lacks 4 offsets of a partition, most recently in partition a.t-0", "lacks 3 offsets", "topic c.t was deleted"]
     {
@@ -63,7 +63,7 @@ fn a_gap_a_bad_batch_and_a_deleted_topic_are_losses_that_stop_no_other_topic() {
     acknowledge(&broker);
     let broker = crate::mqtt::setup::power_cut(broker);
     write(&broker, "c.t", &readings(55..70));
-    await_readings(&broker, &bucket, &[0..30, 34..70]);
+    await_readings(&broker, &bucket, (0..30).chain(34..70));
     await_health(&broker);
 }
 
@@ -76,11 +76,11 @@ fn aborted_and_open_transactions_stay_out() {
         assert_eq!(produce(&mut connection, "t", within(producer_id, 0, &json!({"n": n}).to_string())).0, 0);
     }
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..1]);
+    await_readings(&broker, &bucket, 0..1);
     for (producer_id, commits) in [(1, false), (2, true)] {
         assert_eq!(end(&mut connection, "t", (producer_id, 0), commits, 0), 0);
     }
-    await_readings(&broker, &bucket, &[0..2]);
+    await_readings(&broker, &bucket, 0..2);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn rare_fields_get_columns_up_to_the_limit_and_the_others_keep_their_bytes() {
         |n: u64| if n == 40_000 { json!({"n": n, "rare": true}) } else { json!({"n": n, "text": "x".repeat(60)}) };
     feed(&broker, "produce t", &String::from_iter((0..45_000).map(|n| format!("{}\n", line(n))))).success();
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..45_000]);
+    await_readings(&broker, &bucket, 0..45_000);
     assert_eq!(rows(&bucket).iter().filter(|row| row["rare"] == true).count(), 1);
 
     let wide = |n: u64| json!({"n": n, "more": serde_json::Map::from_iter((0..600).map(|at| (format!("{n}_{at}"), at.into())))});
@@ -109,7 +109,7 @@ fn a_row_belongs_to_the_day_of_its_device_unless_that_is_not_credible() {
     let lines = (0..).zip(times).map(|(n, at)| format!("{}\n", json!({"n": n, "at": at})));
     feed(&broker, "produce t", &String::from_iter(lines)).success();
     create(&broker, &bucket, "");
-    await_readings(&broker, &bucket, &[0..4]);
+    await_readings(&broker, &bucket, 0..4);
     let day = |name: String| Some(name.strip_prefix("data/")?.split_once("-v")?.0.to_owned());
     let days: BTreeSet<_> = bucket.objects().into_keys().filter_map(day).collect();
     assert_eq!(Vec::from_iter(days), ["2024-02-29", "2024-03-01", "undated"]);
@@ -125,7 +125,7 @@ fn a_history_that_exceeds_the_memory_takes_several_commits_in_which_each_topic_g
     feed(&broker, "produce a.t", &lines(0..4000)).success();
     feed(&broker, "produce b.t", &lines(4000..4001)).success();
     create(&broker, &bucket, "--every 1h");
-    await_readings(&broker, &bucket, &[0..4001]);
+    await_readings(&broker, &bucket, 0..4001);
     let snapshots = metadata(&bucket)["snapshots"].take();
     assert!(snapshots.as_array().unwrap().len() >= 3, "{snapshots}");
     assert!(numbers(&rows_of(&bucket, &snapshots[1]).unwrap()).contains(&4000));

@@ -1,7 +1,5 @@
 //! Creates the table `lake`, and reads it as a reader of its bare location does.
 
-use std::ops::Range;
-
 use apache_avro::{Reader, types::Value as Avro};
 use bytes::Bytes;
 pub use harness::{Broker, BrokerOptions, block_on, bucket::Bucket, until};
@@ -79,8 +77,8 @@ pub fn rows(bucket: &Bucket) -> Vec<Value> {
 
 /// Waits until the table is up to date, and then requires that it has each of these readings once.
 #[track_caller]
-pub fn await_readings(broker: &Broker, bucket: &Bucket, expected: &[Range<u64>]) {
-    let expected: Vec<_> = expected.iter().cloned().flatten().collect();
+pub fn await_readings(broker: &Broker, bucket: &Bucket, expected: impl Iterator<Item = u64>) {
+    let expected: Vec<_> = expected.collect();
     until("the table is up to date", || listed(broker)["lag"] == 0 && rows(bucket).len() >= expected.len());
     assert_eq!(numbers(&rows(bucket)), expected);
 }

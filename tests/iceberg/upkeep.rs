@@ -58,7 +58,7 @@ fn only_what_was_replaced_or_never_committed_is_deleted() {
     });
     assert_eq!(names_in(&bucket, "data/")[1..], [foreign, upcoming]);
     assert_eq!(metadata(&bucket)["snapshots"].as_array().unwrap().len(), 1);
-    await_readings(&broker, &bucket, &[0..3]);
+    await_readings(&broker, &bucket, 0..3);
 }
 
 #[test]
@@ -73,5 +73,5 @@ fn a_damaged_file_is_reported_and_not_merged_while_new_rows_arrive() {
     until("the row arrives", || listed(&broker)["rows"] == 3);
     fs::write(&path, intact).unwrap();
     await_health(&broker);
-    await_readings(&broker, &bucket, &[0..3]);
+    await_readings(&broker, &bucket, 0..3);
 }

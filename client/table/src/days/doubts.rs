@@ -1,7 +1,7 @@
 //! Finds out which of the new rows a table has already.
 //!
 //! After a restore, a log uses offsets again that the table has passed. An edge then sends the same records once more, and
-//! a producer sends others. The timestamp tells the two apart.
+//! a producer sends others. The cells tell the two apart.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -10,46 +10,46 @@ use tidemark_query::{Row, Value};
 use tokio::task::yield_now;
 
 use super::{
-    DaySchema, TIMESTAMP_ID,
+    DaySchema, RAW_ID, TIME_ID,
+    cells::{micros, take_row},
     reader::DayReader,
-    rows::micros,
     schema::{OFFSET_ID, PARTITION_ID, TOPIC_ID},
 };
 use crate::ExportError;
 
-/// What a doubt takes in its map.
-const DOUBT_BYTES: usize = 64;
-/// Stands for a missing timestamp.
-const UNTIMED: i64 = i64::MIN;
+/// What a doubt takes besides its row.
+const DOUBT_BYTES: usize = 80;
+
+type Cells<'a, 'b> = &'a [(i32, Value<'b>)];
 
 #[derive(Default)]
 pub(super) struct Doubts {
-    /// The number of each doubt, from 1, by its topic and by its partition, offset and timestamp.
-    numbers: BTreeMap<String, BTreeMap<[i64; 3], u32>>,
+    /// The rows that were not found yet: by their topic, and by their partition, their offset and the number of their doubt.
+    open: BTreeMap<String, BTreeMap<[i64; 3], Box<[u8]>>>,
     is_found: Vec<bool>,
     timestamps: Option<RangeInclusive<i64>>,
+    bytes: usize,
 }
 
 impl Doubts {
     pub fn bytes(&self) -> usize {
-        self.is_found.len() * DOUBT_BYTES
+        self.bytes
     }
 
     pub fn timestamps(&self) -> Option<RangeInclusive<i64>> {
         self.timestamps.clone()
     }
 
-    /// Returns the number of a row's doubt. The rows of one record share it.
-    pub fn add(&mut self, row: &Row<'_>) -> u32 {
-        let timestamp = micros(&row.timestamp());
-        let (first, last) = timestamp.map_or((i64::MIN, i64::MAX), |timestamp| (timestamp, timestamp));
-        let known = self.timestamps.take().unwrap_or(first..=last);
-        self.timestamps = Some(first.min(*known.start())..=last.max(*known.end()));
-        let place = [row.partition.into(), row.record.offset, timestamp.unwrap_or(UNTIMED)];
-        *self.numbers.entry(row.topic.to_owned()).or_default().entry(place).or_insert_with(|| {
-            self.is_found.push(false);
-            self.is_found.len() as u32
-        })
+    /// Returns the number of a row's doubt, counted from 1.
+    pub fn add(&mut self, row: &Row<'_>, encoded: &[u8]) -> u32 {
+        let own = micros(&row.timestamp()).map_or(i64::MIN..=i64::MAX, |timestamp| timestamp..=timestamp);
+        let known = self.timestamps.take().unwrap_or(own.clone());
+        self.timestamps = Some(*own.start().min(known.start())..=*own.end().max(known.end()));
+        self.is_found.push(false);
+        self.bytes += DOUBT_BYTES + encoded.len();
+        let key = [row.partition.into(), row.record.offset, self.is_found.len() as i64];
+        self.open.entry(row.topic.to_owned()).or_default().insert(key, encoded.into());
+        self.is_found.len() as u32
     }
 
     /// Whether the table has the row with this number. Zero stands for a row without a doubt.
@@ -58,20 +58,46 @@ impl Doubts {
     }
 
     pub async fn search(&mut self, schema: &DaySchema, file: Bytes) -> Result<(), ExportError> {
-        let mut reader = DayReader::open(schema, file, TIMESTAMP_ID)?;
-        let mut visit = |cells: &[(i32, Value<'_>)]| {
-            let cell = |wanted| cells.iter().find(|(id, _)| *id == wanted).map(|(_, cell)| cell);
-            let integer = |id| cell(id).and_then(Value::integer).unwrap_or(UNTIMED);
-            if let Some(Value::Text(topic)) = cell(TOPIC_ID)
-                && let Some(numbers) = self.numbers.get(&**topic)
-                && let Some(number) = numbers.get(&[PARTITION_ID, OFFSET_ID, TIMESTAMP_ID].map(integer))
-            {
-                self.is_found[*number as usize - 1] = true;
-            }
-        };
-        while reader.read(&mut visit)? {
+        let mut reader = DayReader::open(schema, file)?;
+        while reader.read(&mut |stored| self.compare(schema, stored))? {
             yield_now().await;
         }
         Ok(())
     }
+
+    fn compare(&mut self, schema: &DaySchema, stored: Cells<'_, '_>) {
+        let [partition, offset] =
+            [PARTITION_ID, OFFSET_ID].map(|id| cell(stored, id).and_then(Value::integer).unwrap_or(-1));
+        let Some(Value::Text(topic)) = cell(stored, TOPIC_ID) else { return };
+        let Some(open) = self.open.get_mut(&**topic) else { return };
+        let is_twin = |_: &_, encoded: &mut Box<[u8]>| {
+            is_same(schema, stored, &Vec::from_iter(take_row(schema, &mut &**encoded)))
+        };
+        for ([.., number], _) in open.extract_if([partition, offset, 0]..[partition, offset, i64::MAX], is_twin) {
+            self.is_found[number as usize - 1] = true;
+        }
+    }
+}
+
+fn cell<'a, 'b>(cells: Cells<'a, 'b>, wanted: i32) -> Option<&'a Value<'b>> {
+    cells.iter().find(|(id, _)| *id == wanted).map(|(_, cell)| cell)
+}
+
+/// Whether two rows are those of one record. The table may have gained columns since, and the topic may name another time.
+fn is_same(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
+    let is_equal = |one: &Value<'_>, other: &Value<'_>| match (one, other) {
+        (Value::Double(one), Value::Double(other)) => one.to_bits() == other.to_bits(),
+        _ => one == other,
+    };
+    let counts = |id: i32| ![TIME_ID, RAW_ID].contains(&id);
+    let is_kept = |(id, own): &(i32, Value<'_>)| cell(new, *id).is_some_and(|other| is_equal(own, other));
+    let added = new.iter().map(|(id, _)| *id).filter(|id| counts(*id) && cell(stored, *id).is_none());
+    let added: Vec<_> = added.filter(|id| !schema.is_further(*id)).collect();
+    stored.iter().filter(|(id, _)| counts(*id)).all(is_kept)
+        && match [stored, new].map(|cells| cell(cells, RAW_ID)) {
+            [None, None] => added.is_empty(),
+            // A column takes more values once it has a further one.
+            [Some(_), None] => !added.is_empty() && added.iter().all(|id| schema.has_further(*id)),
+            [stored, new] => stored == new,
+        }
 }

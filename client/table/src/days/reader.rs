@@ -30,8 +30,8 @@ struct Column {
 
 pub(super) struct DayReader {
     file: SerializedFileReader<Bytes>,
-    /// The position and the field id of each wanted column.
-    wanted: Vec<(usize, i32)>,
+    /// The field id of each column.
+    ids: Vec<i32>,
     next_group: usize,
     columns: Vec<Column>,
     rows_left: usize,
@@ -39,18 +39,17 @@ pub(super) struct DayReader {
 }
 
 impl DayReader {
-    /// It reads the columns up to the field id `last_id`.
-    pub fn open(schema: &DaySchema, file: Bytes, last_id: i32) -> Result<Self, ParquetError> {
+    pub fn open(schema: &DaySchema, file: Bytes) -> Result<Self, ParquetError> {
         let file = SerializedFileReader::new(file)?;
-        let mut wanted = Vec::new();
-        for (index, column) in file.metadata().file_metadata().schema_descr().columns().iter().enumerate() {
+        let mut ids = Vec::new();
+        for column in file.metadata().file_metadata().schema_descr().columns() {
             let info = column.self_type().get_basic_info();
             if !info.has_id() || schema.column(info.id()).is_none() {
                 return Err(ParquetError::General(format!("the table has no column {}", column.name())));
             }
-            wanted.extend((info.id() <= last_id).then(|| (index, info.id())));
+            ids.push(info.id());
         }
-        Ok(Self { file, wanted, next_group: 0, columns: Vec::new(), rows_left: 0, step_rows: 0 })
+        Ok(Self { file, ids, next_group: 0, columns: Vec::new(), rows_left: 0, step_rows: 0 })
     }
 
     /// Passes the next rows to `visit`, each as the cells that are not null. Returns false at the end of the file.
@@ -81,12 +80,12 @@ impl DayReader {
         let group = self.file.get_row_group(self.next_group)?;
         self.next_group += 1;
         self.rows_left = usize::try_from(group.metadata().num_rows()).unwrap_or(0);
-        self.step_rows = (STEP_CELLS / self.wanted.len().max(1)).min(self.rows_left / STEPS_MIN).max(1);
+        self.step_rows = (STEP_CELLS / self.ids.len().max(1)).min(self.rows_left / STEPS_MIN).max(1);
         self.columns.clear();
-        for (index, id) in &self.wanted {
+        for (index, id) in self.ids.iter().enumerate() {
             self.columns.push(Column {
                 id: *id,
-                reader: group.get_column_reader(*index)?,
+                reader: group.get_column_reader(index)?,
                 levels: Vec::new(),
                 booleans: Vec::new(),
                 integers: Vec::new(),

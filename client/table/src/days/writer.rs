@@ -69,7 +69,7 @@ impl<'a> DayWriter<'a> {
 
     /// Adds the rows of another file of the table.
     pub async fn append(&mut self, file: Bytes) -> Result<(), ExportError> {
-        let mut reader = DayReader::open(self.schema, file, i32::MAX)?;
+        let mut reader = DayReader::open(self.schema, file)?;
         while reader.read(&mut |cells| self.add(cells))? {
             self.take_turns().await?;
         }

@@ -9,8 +9,8 @@ use tidemark_server::metadata::Image;
 use tokio::time::{Instant, timeout};
 
 use super::{
+    running::{Running, Tables},
     status::Lag,
-    tables::{Running, Tables},
 };
 use crate::probe::ANSWER_WITHIN;
 

@@ -13,8 +13,8 @@ use tidemark_server::{
 use tokio::time::Instant;
 
 use super::{
+    running::{Running, Tables},
     status::first_of,
-    tables::{Running, Tables},
 };
 use crate::failure::Failure;
 
@@ -68,7 +68,7 @@ impl<'a> Writer<'a> {
         }
         self.publish();
         let Some((table, appender)) = &mut self.loaded else { return Ok(Next::Now) };
-        // One table at a time takes memory. A table whose store is away does not get this far.
+        // A table whose store is away does not get this far, and so delays no other.
         let _turn = self.tables.turn.acquire().await;
         let image = self.tables.probe.state.image();
         let sources = self.tables.probe.state.sources_of_table(&image, definition);

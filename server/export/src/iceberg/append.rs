@@ -1,15 +1,12 @@
 //! Adds the new records of all topics to a table, as many at a time as fit into memory.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::{
     Admin, Client, Isolation,
     admin::OffsetSpec,
-    wire::{health::Loss, route_sources::RouteSources, topic_pattern},
+    wire::{health::Loss, route_sources::RouteSources},
 };
 use tidemark_query::SchemaSource;
 use tidemark_table::{
@@ -17,15 +14,9 @@ use tidemark_table::{
     days::{DayRows, RAW_ID, TIMESTAMP_ID},
 };
 use tokio::time::Instant;
-use uuid::Uuid;
 
-use super::{
-    Table,
-    manifest::DataFile,
-    snapshot::Change,
-    state::{Place, State},
-};
-use crate::{failure::Failure, time};
+use super::{Table, manifest::DataFile, snapshot::Change, state::State, topics::partitions_of};
+use crate::failure::Failure;
 
 /// A step reads for one interval, or for this long if that is shorter.
 const STEP_MIN: Duration = Duration::from_secs(5);
@@ -47,7 +38,7 @@ pub enum Pass {
 
 pub struct Appender {
     pub(super) name: String,
-    pattern: String,
+    pub(super) pattern: String,
     /// It has the permissions of the table's creator.
     pub(super) client: Client,
     /// It records the losses.
@@ -105,28 +96,6 @@ impl Appender {
         table.terms.interval.min(REST_MAX)
     }
 
-    /// Makes this the table's writer. The topics that the table lacks begin with their oldest records.
-    pub async fn take_over(
-        &self,
-        table: &mut Table,
-        sources: &Sources,
-        cluster: &str,
-        id: Uuid,
-    ) -> Result<(), Failure> {
-        let mut state = table.state.clone();
-        cluster.clone_into(&mut state.cluster);
-        state.writers.push(id);
-        let mut new = partitions_of(sources, OffsetSpec::Earliest);
-        new.retain(|(topic, ..)| !state.positions.has(topic));
-        for (name, partition, listed) in self.client.admin().list_offsets(&new).await {
-            let topic = state.positions.topic(&name);
-            topic.id = sources.topics[&name].id;
-            topic.partitions.entry(partition).or_default().offset =
-                listed.ok().and_then(|listed| listed.offset).unwrap_or(0);
-        }
-        table.commit(state, Change::default()).await
-    }
-
     /// Commits the records that one step reads. Returns whether these were all.
     pub async fn step(&mut self, table: &mut Table, sources: &Sources, pass: Pass) -> Result<bool, Failure> {
         let began = Instant::now();
@@ -159,40 +128,6 @@ impl Appender {
 
     fn note_failure(&mut self, place: (String, i32), failure: &Failure) {
         self.failed.insert(place, (failure.cause().to_owned(), Instant::now()));
-    }
-
-    /// Notes the topics that are new, deleted, or created again. Nobody knows what a deleted topic got after the last step.
-    fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
-        let mut deleted = BTreeSet::new();
-        for (name, known) in table.state.positions.0.iter() {
-            let is_there = sources.topics.get(name).is_some_and(|topic| topic.id == known.id);
-            let is_wanted = topic_pattern::matches(&self.pattern, name) && !sources.forbidden.contains_key(name);
-            if is_wanted && !is_there && !known.is_deleted {
-                state.positions.topic(name).is_deleted = true;
-                deleted.insert(name);
-            }
-        }
-        for (name, source) in &sources.topics {
-            if state.positions.0.get(name).is_none_or(|known| known.id != source.id || known.is_deleted) {
-                let topic = state.positions.topic(name);
-                topic.is_deleted = false;
-                if std::mem::replace(&mut topic.id, source.id) != source.id {
-                    topic.births = None;
-                    for place in topic.partitions.values_mut() {
-                        *place = Place { rows_end: place.rows_end, missed: place.missed, ..Place::default() };
-                    }
-                }
-            }
-        }
-        let others = if deleted.len() > 1 { format!(" and {} more", deleted.len() - 1) } else { String::new() };
-        let message = format!(
-            "the table {} lacks the records that it had not read when topic {}{others} was deleted, if there were any; it \
-             had last changed at {}",
-            self.name,
-            deleted.first()?,
-            time::format(table.metadata.last_updated_ms)
-        );
-        Some(Loss::new(format!("table/{}/{}", table.id(), table.version), message))
     }
 
     /// Returns what the table lacks, beginning with the partition whose turn it is.
@@ -253,11 +188,6 @@ impl Appender {
         }
         table.commit(state, Change { added, ..Change::default() }).await
     }
-}
-
-fn partitions_of(sources: &Sources, spec: OffsetSpec) -> Vec<(&str, i32, OffsetSpec)> {
-    let topics = sources.topics.iter();
-    topics.flat_map(|(name, topic)| (0..topic.partitions).map(move |index| (name.as_str(), index, spec))).collect()
 }
 
 /// Drops the rows that the table has already.

@@ -155,7 +155,7 @@ fn optional(id: i32, name: &str, kind: impl Into<Value>) -> Value {
 }
 
 fn record(name: &str, fields: Vec<Value>) -> Value {
-    json!({"type": "record", "name": name, "fields": fields})
+    json!({"type": "record", "name": name, "fields": Value::Array(fields)})
 }
 
 /// A map from field ids is an array of pairs. The id of its values follows that of its keys.

@@ -129,10 +129,14 @@ impl Metadata {
         schema
     }
 
-    /// Drops the snapshots that were replaced before `expiry_ms`, and fills in what follows from the others.
+    /// Returns how many snapshots were replaced before a time.
+    pub fn expired(&self, expiry_ms: i64) -> usize {
+        self.snapshots.iter().skip(1).take_while(|next| next.timestamp_ms <= expiry_ms).count()
+    }
+
+    /// Drops these snapshots, and fills in what follows from the others.
     pub fn complete(&mut self, now_ms: i64, expiry_ms: i64) {
-        let expired = self.snapshots.iter().skip(1).take_while(|next| next.timestamp_ms <= expiry_ms).count();
-        self.snapshots.drain(..expired.max(self.snapshots.len().saturating_sub(SNAPSHOTS_MAX)));
+        self.snapshots.drain(..self.expired(expiry_ms).max(self.snapshots.len().saturating_sub(SNAPSHOTS_MAX)));
         self.schemas.drain(..self.schemas.len().saturating_sub(SCHEMAS_MAX));
         let oldest_schema = self.schemas.first().map_or(0, |schema| schema.schema_id);
         for snapshot in &mut self.snapshots {

@@ -1,9 +1,9 @@
 //! Keeps an Iceberg table in a store. `docs/internals/iceberg.md` explains why each record is there once.
 //!
-//! `metadata`, `manifest` and `avro` are Iceberg's formats, and `state` is what the writer stores beside them. `objects` names all
-//! files. `table` loads and commits versions, and `snapshot` builds the manifests of one. `append` adds the new records,
-//! with `partition` for each of their partitions, and `anchors` notices a log that has gone back.
-//! `merge` replaces small files, and `sweep` deletes what was replaced.
+//! `metadata`, `manifest` and `avro` are Iceberg's formats, and `state` is what the writer stores beside them. `objects`
+//! names all files. `table` loads and commits versions, and `snapshot` builds the manifests of one. `append` adds the new
+//! records, with `topics` and `partition` for their sources, and `anchors` notices a log that has gone back. `merge` replaces
+//! small files, and `sweep` deletes what was replaced.
 
 mod anchors;
 mod append;
@@ -17,6 +17,7 @@ mod snapshot;
 mod state;
 mod sweep;
 mod table;
+mod topics;
 
 pub use append::{Appender, Pass, Sources};
 pub use merge::Merger;

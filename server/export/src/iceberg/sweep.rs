@@ -10,13 +10,17 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::{
     Table, avro,
     manifest::Manifest,
+    metadata::Metadata,
     objects::{self, BIRTHS, DATA, MANIFESTS, METADATA, version_of_metadata},
     snapshot::Change,
     state::Mark,
-    table::VERSIONS_KEPT,
 };
 use crate::failure::Failure;
 
+/// A reader of the bare location needs the version that it has read last.
+const VERSIONS_KEPT: u64 = 100;
+/// Files stay longer than their snapshots by about one part in this many.
+const MARKS_PER_LIFE: i64 = 8;
 /// The most objects that are deleted at once.
 const DELETIONS_MAX: usize = 8;
 
@@ -44,6 +48,31 @@ impl Sweeper {
             table.commit(table.state.clone(), Change::default()).await?;
         }
         Ok(())
+    }
+}
+
+impl Table {
+    /// Returns the time up to which replaced snapshots have expired.
+    pub(super) fn expiry_ms(&self, now_ms: i64) -> i64 {
+        now_ms - self.terms.snapshot_life.as_millis() as i64
+    }
+
+    /// Returns the marks of a version with this metadata. No snapshot that stays is older than the first mark.
+    pub(super) fn marks_for(&self, metadata: &Metadata, now_ms: i64) -> Vec<Mark> {
+        let mut marks = self.state.marks.clone();
+        marks.iter_mut().for_each(|mark| mark.at_ms = mark.at_ms.min(now_ms));
+        let Some(current) = metadata.snapshots.last() else { return marks };
+        let expiry_ms = self.expiry_ms(now_ms);
+        let is_due = |last: &Mark| {
+            last.version < current.sequence_number && now_ms - last.at_ms >= (now_ms - expiry_ms) / MARKS_PER_LIFE
+        };
+        if marks.last().is_none_or(is_due) {
+            let manifest_list = current.manifest_list.clone();
+            marks.push(Mark { version: current.sequence_number, at_ms: now_ms, manifest_list });
+        }
+        let oldest = metadata.snapshots[metadata.expired(expiry_ms)].sequence_number;
+        let expired = marks.iter().skip(1).take_while(|next| next.at_ms <= expiry_ms && next.version <= oldest).count();
+        marks.split_off(expired)
     }
 }
 

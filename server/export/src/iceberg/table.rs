@@ -13,14 +13,9 @@ use super::{
     metadata::{Metadata, STATE, VERSION},
     objects::{self, HINT, METADATA, Objects, damaged, metadata_name, version_of_metadata},
     snapshot::Change,
-    state::{FORMAT, Mark, State},
+    state::{FORMAT, State},
 };
 use crate::failure::Failure;
-
-/// A reader of the bare location needs the version that it has read last.
-pub(super) const VERSIONS_KEPT: u64 = 100;
-/// Files stay longer than their snapshots by up to one part in this many.
-const MARKS_PER_LIFE: i64 = 8;
 
 /// What the writer of a table is told.
 #[derive(Debug, Clone)]
@@ -118,7 +113,7 @@ impl Table {
         let text = objects.store.get(&name, None).await?;
         let json: serde_json::Value = serde_json::from_slice(&text).map_err(|error| damaged(&url, error))?;
         let state_url = json["properties"][STATE].as_str().unwrap_or_default().to_owned();
-        if json["properties"][VERSION] != version.to_string() {
+        if json["properties"][VERSION].as_str().and_then(|text| text.parse().ok()) != Some(version) {
             let failure = Failure::new(format!("another program has written {url}, and only Tidemark may write there"));
             return Err(failure.next(match state_url.is_empty() {
                 true => "give each table a folder of its own",
@@ -191,7 +186,7 @@ impl Table {
             metadata.snapshots.push(snapshot);
         }
         let now_ms = self.terms.environment.now_ms();
-        metadata.complete(now_ms, now_ms - self.life_ms());
+        metadata.complete(now_ms, self.expiry_ms(now_ms));
         state.marks = self.marks_for(&metadata, now_ms);
         let json = serde_json::to_vec(&state).map_err(Failure::new)?;
         let state_url = self.objects.add(&format!("{METADATA}/state"), version, "json", json.into()).await?;
@@ -220,32 +215,6 @@ impl Table {
             Err(error) if error.kind != ErrorKind::Missing => Err(error.into()),
             _ => Ok(self.objects.store.put(HINT, wanted.into()).await?),
         }
-    }
-
-    fn life_ms(&self) -> i64 {
-        self.terms.snapshot_life.as_millis() as i64
-    }
-
-    /// Returns the marks of a version with this metadata. No snapshot of it is older than the first mark.
-    pub(super) fn marks_for(&self, metadata: &Metadata, now_ms: i64) -> Vec<Mark> {
-        let mut marks = self.state.marks.clone();
-        marks.iter_mut().for_each(|mark| mark.at_ms = mark.at_ms.min(now_ms));
-        let Some(current) = metadata.snapshots.last() else { return marks };
-        let is_due = |last: &Mark| {
-            last.version < current.sequence_number && now_ms - last.at_ms >= self.life_ms() / MARKS_PER_LIFE
-        };
-        if marks.last().is_none_or(is_due) {
-            let manifest_list = current.manifest_list.clone();
-            marks.push(Mark { version: current.sequence_number, at_ms: now_ms, manifest_list });
-        }
-        let has_expired = |next: &&Mark| {
-            let first_kept =
-                metadata.snapshots.iter().skip(1).take_while(|one| one.timestamp_ms <= now_ms - self.life_ms());
-            let oldest = first_kept.last().unwrap_or(&metadata.snapshots[0]).sequence_number;
-            next.at_ms <= now_ms - self.life_ms() && next.version <= oldest
-        };
-        let expired = marks.iter().skip(1).take_while(has_expired).count();
-        marks.split_off(expired)
     }
 }
 
