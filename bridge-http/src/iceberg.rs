@@ -120,7 +120,9 @@ async fn read(path: &str, request: Request, bridge: Bridge) -> Result<Response, 
     let namespace = part(4).or(parent.map(|(_, value)| value.into_owned()));
     if let Some(other) = namespace.as_ref().filter(|name| !name.eq_ignore_ascii_case(NAMESPACE)) {
         let message = format!("there is no namespace {other:.100}; all tables are in {NAMESPACE}");
-        return Err(error(StatusCode::NOT_FOUND, "NoSuchNamespaceException", message));
+        // Spark looks for a metadata table only after it has heard that a table is missing.
+        let kind = if path == ONE_TABLE { "NoSuchTableException" } else { "NoSuchNamespaceException" };
+        return Err(error(StatusCode::NOT_FOUND, kind, message));
     }
     let admin = bridge.session.client.with_own_connections().admin();
     let load = async |name: Option<&str>| table::load(&admin, name).await.map_err(|error| failure(unavailable(error)));

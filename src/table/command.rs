@@ -55,7 +55,12 @@ impl TableCommand {
 impl Delete {
     async fn run(self) -> Result<(), Failure> {
         let request = AlterTableRequest { action: DELETE, name: self.name.clone(), ..Default::default() };
-        let location = table::alter(&self.bootstrap.client().await?.admin(), &request).await.map_err(failed)?.location;
+        let admin = self.bootstrap.client().await?.admin();
+        let listed = table::describe(&admin, false).await.into_iter().flatten().find(|table| table.name == self.name);
+        let location = table::alter(&admin, &request).await.map_err(failed)?.location;
+        if let Some(lag @ 1..) = listed.map(|table| table.lag) {
+            output::note(&format!("the table had a lag of {lag}; it gets these records only if you create it again"));
+        }
         let object = json!({ "table": self.name, "deleted": true, "to": location });
         Ok(output::result(self.json, &object, &format!("table {} deleted; its files stay in {location}", self.name))?)
     }

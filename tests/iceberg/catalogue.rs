@@ -21,6 +21,7 @@ fn the_catalogue_serves_the_newest_metadata_and_refuses_changes() {
     for (path, kind) in [
         (format!("{TABLES}/other"), "NoSuchTableException"),
         ("/iceberg/v1/namespaces/other/tables".to_owned(), "NoSuchNamespaceException"),
+        ("/iceberg/v1/namespaces/default%1Flake/tables/files".to_owned(), "NoSuchTableException"),
     ] {
         let response = http.get(&path);
         assert_eq!((response.status, &response.json()["error"]["type"]), (404, &kind.into()));

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use harness::http::Http;
+use harness::{http::Http, requests::produce, topics};
+use tidemark_record::Compression;
 
 use super::setup::*;
 use crate::fleet::setup::{await_health, await_problem};
@@ -40,4 +41,29 @@ fn a_table_does_not_wait_for_its_interval_if_retention_would_come_first() {
         write(&broker, "t", &readings(1..100));
         await_readings(&broker, &bucket, 0..100);
     }
+}
+
+#[test]
+fn retention_and_compaction_spare_new_records_for_the_next_commit() {
+    let often = broker().set("log.retention.check.interval.ms", "50").set("log.cleaner.backoff.ms", "50");
+    let (broker, bucket) = (often.start(), Bucket::file());
+    let compacted = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
+    for line in ["t old".to_owned(), format!("keyed.t keyed {compacted}")] {
+        cli(&broker, &format!("topic create {line}")).success();
+    }
+    create(&broker, &bucket, "--every 1h");
+    until("the first commit is over", || listed(&broker)["lag"] == 0);
+    for topic in ["t", "old"] {
+        let expired = topics::batch(Compression::None, [(1_000_000_000_000, r#"{"n":0}"#)]);
+        assert_eq!(produce(&mut broker.connect(), topic, -1, expired).error_code, 0);
+    }
+    for (n, topic) in (1..5).flat_map(|n| [(n, "keyed.t"), (n, "keyed")]) {
+        write(&broker, topic, &format!("one:{{\"n\":{n}}}\n"));
+    }
+    let count = |topic: &str| cli(&broker, &format!("consume {topic}")).out.lines().count();
+    until("the topics without a table have lost records", || count("old") == 0 && count("keyed") < 4);
+    assert_eq!([count("t"), count("keyed.t")], [1, 4]);
+    let deleted = cli(&broker, "table delete lake");
+    assert!(deleted.err.contains("a lag of 5"), "{deleted:?}");
+    until("nothing spares them any more", || count("t") == 0 && count("keyed.t") < 4);
 }

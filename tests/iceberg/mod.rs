@@ -6,5 +6,6 @@ mod lag;
 mod locations;
 mod restores;
 mod rows;
+mod schemas;
 pub mod setup;
 mod upkeep;

@@ -40,7 +40,7 @@ fn a_table_begins_with_the_tiered_history_and_takes_new_topics_and_partitions() 
 #[test]
 fn a_gap_a_bad_batch_and_a_deleted_topic_are_losses_that_stop_no_other_topic() {
     let (broker, bucket) = (broker().start(), Bucket::file());
-    for (topic, numbers) in [("a.t", 0..10), ("b.t", 10..20), ("c.t", 20..30)] {
+    for (topic, numbers) in [("a.t", 0..10), ("b.t", 10..20), ("c.t", 20..25), ("complete.t", 25..30)] {
         write(&broker, topic, &readings(numbers));
     }
     create(&broker, &bucket, "");
@@ -51,13 +51,16 @@ fn a_gap_a_bad_batch_and_a_deleted_topic_are_losses_that_stop_no_other_topic() {
     write(&broker, "b.t", &readings(40..45));
     produce_undecodable(&broker, "b.t", 3);
     write(&broker, "b.t", &readings(45..50));
-    cli(&broker, "topic delete c.t").success();
+    write(&broker, "c.t", &readings(900..901));
+    cli(&broker, "topic delete c.t complete.t").success();
     write(&broker, "c.t", &readings(50..55));
     create(&broker, &bucket, "");
     await_readings(&broker, &bucket, (0..30).chain(34..55));
-    for loss in
-        ["lacks 4 offsets of a partition, most recently in partition a.t-0", "lacks 3 offsets", "topic c.t was deleted"]
-    {
+    for loss in [
+        "lacks 4 offsets of a partition, most recently in partition a.t-0",
+        "lacks 3 offsets",
+        "the last records of c.t, because",
+    ] {
         await_output(&broker, "cluster losses", loss);
     }
     acknowledge(&broker);

@@ -21,13 +21,13 @@ fn binary(bytes: &[u8]) -> Value {
 }
 
 /// Returns the entry of a schema with one field, as a registry stores and serves it.
-fn entry(id: u8, name: &str, field_type: &str) -> Value {
+pub fn entry(id: u8, name: &str, field_type: &str) -> Value {
     let schema = json!({"type": "record", "name": "Reading", "fields": [{"name": name, "type": field_type}]});
     json!({"subject": "t-value", "version": id, "id": id, "schema": schema.to_string()})
 }
 
 /// Writes a record for each pair of a schema's id and a small number.
-fn write_avro(broker: &Broker, topic: &str, records: &[(u8, u8)]) {
+pub fn write_avro(broker: &Broker, topic: &str, records: &[(u8, u8)]) {
     run(broker, &format!("topic create {topic} --if-not-exists")).success();
     let values = records.iter().map(|(id, number)| (now_ms(), [0, 0, 0, 0, *id, 2 * number]));
     let batch = harness::topics::batch(Compression::None, values);

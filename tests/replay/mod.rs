@@ -1,7 +1,7 @@
 //! Filters, tables, routes, Avro and CSV, with real brokers. `tests/compat/replay` has the tests with pandas, polars,
 //! DuckDB and SQLite.
 
-mod avro;
+pub mod avro;
 mod cells;
 mod corrections;
 mod csv;

@@ -29,7 +29,10 @@ pub(crate) fn validate(path: &str) -> Result<(), Problem> {
         if decoded == "." || decoded == ".." {
             return invalid("a path segment must not be . or ..");
         }
-        if decoded.contains(['/', '\\', '%']) || decoded.chars().any(char::is_control) {
+        // Iceberg joins the levels of a namespace with this character. Spark tries one to find a table's metadata tables.
+        let is_separator = |next| next == '\x1f' && path.starts_with("/iceberg/");
+        if decoded.contains(['/', '\\', '%']) || decoded.contains(|next: char| next.is_control() && !is_separator(next))
+        {
             return invalid("a path segment must not contain a slash, percent sign or control character");
         }
     }

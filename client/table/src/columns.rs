@@ -91,6 +91,8 @@ pub(crate) struct Cells<'a> {
     /// Whether a further column would take one of these.
     pub has_new_field: bool,
     has_unquoted: bool,
+    /// Whether a number in quotes has lost its spelling, as "1.10" does.
+    pub has_respelled: bool,
 }
 
 impl Columns {
@@ -148,6 +150,7 @@ impl Columns {
             misfit: None,
             has_new_field: false,
             has_unquoted: false,
+            has_respelled: false,
         };
         // Once all members are known, no column searches the value again.
         let members = self.fields.as_ref().and_then(|_| row.members());
@@ -225,6 +228,11 @@ impl Columns {
         }
         let unquoted = kind.fit_unquoted(&value, self.keeps_digits);
         cells.has_unquoted |= unquoted.is_some();
+        cells.has_respelled |= match (&unquoted, &value) {
+            (Some(Value::Double(number)), Value::Text(text)) => number.to_string() != *text,
+            (Some(Value::Integer(number)), Value::Text(text)) => number.to_string() != *text,
+            _ => false,
+        };
         unquoted.or_else(|| kind.fit(value, self.keeps_digits))
     }
 

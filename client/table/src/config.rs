@@ -61,6 +61,9 @@ pub struct ExportConfig {
     pub summary_bytes_max: usize,
     /// Like `allows_missed`, but an incremental export still waits for schemas.
     pub passes_missed: bool,
+    /// Whether an export that waits for schemas fails at once if one may still arrive, and for no other record.
+    #[doc(hidden)]
+    pub is_impatient: bool,
 }
 
 impl Default for ExportConfig {
@@ -78,6 +81,7 @@ impl Default for ExportConfig {
             bytes_max: u64::MAX,
             summary_bytes_max: 16 << 20,
             passes_missed: false,
+            is_impatient: false,
         }
     }
 }
@@ -115,7 +119,7 @@ impl ExportConfig {
 
     pub(crate) fn decoder(&self, client: &Client) -> Option<Decoder> {
         let decoder = Decoder::for_query(&self.query, client, self.schemas.clone())?;
-        Some(if self.is_incremental { decoder.following() } else { decoder })
+        Some(if self.is_incremental && !self.is_impatient { decoder.following() } else { decoder })
     }
 
     pub(crate) fn filter(&self, client: &Client) -> RecordFilter {

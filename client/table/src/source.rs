@@ -165,7 +165,12 @@ impl Source {
         let mut schema = None;
         if let Some(decoder) = &mut self.decoder {
             schema = decoder.decode(&part.topic, part.partition, &mut record).await?;
-            if self.config.waits_for_schemas() && decoder.undecoded.records > 0 {
+            let may_wait = self.config.waits_for_schemas();
+            if may_wait && self.config.is_impatient {
+                if let Some(cause) = decoder.take_missing_schema() {
+                    return Err(ExportError::Undecoded(format!("offset {}: {cause}", record.offset)));
+                }
+            } else if may_wait && decoder.undecoded.records > 0 {
                 return Err(ExportError::Undecoded(decoder.undecoded.first.clone()));
             }
         }

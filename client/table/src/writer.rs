@@ -101,7 +101,14 @@ impl Writer {
             count_misfit(&mut cells, entry, &row, report);
             match &mut self.encoder {
                 Encoder::Parquet(writer) => writer.add(&cells.values),
-                Encoder::Days(rows) => rows.add(&row, &cells.values),
+                Encoder::Days(rows) => {
+                    // Such a table outlives its topics, so nothing else would keep the spelling.
+                    let raw = cells.values.last_mut().filter(|raw| cells.has_respelled && **raw == Value::Null);
+                    if let Some((raw, value)) = raw.zip(row.record.value.as_deref()) {
+                        *raw = Value::Text(json::readable(value));
+                    }
+                    rows.add(&row, &cells.values);
+                }
                 Encoder::Ndjson(names) => text::json_row(&mut self.text, names, &cells.values, query.zone()),
                 Encoder::Csv => {
                     if text::csv_row(&mut self.text, &cells.values, self.config.has_exact_text, query.zone()) {

@@ -72,5 +72,5 @@ pub use reply::{HandlerAction, Part, Relay, Reply, ReplyFuture, ReplyHeader};
 pub use routes::{RouteReport, RouteReporter, RunningRoutes};
 pub(crate) use share::serve_queues;
 #[doc(hidden)]
-pub use tables::{FoundTable, TableHost};
+pub use tables::{FoundTable, LoadedTable, TableHost};
 pub use txn_services::BrokerTxnServices;

@@ -20,6 +20,15 @@ pub struct FoundTable {
     pub rows: u64,
 }
 
+/// The newest version of a table.
+#[derive(Debug)]
+pub struct LoadedTable {
+    /// It lacks only the name.
+    pub response: LoadTableResponse,
+    /// All topics of which it has rows, including deleted ones.
+    pub topics: Vec<String>,
+}
+
 /// An error is a sentence for the caller.
 pub trait TableHost: Send + Sync {
     /// Tries the location, and creates an empty table there unless it has one.
@@ -29,7 +38,7 @@ pub trait TableHost: Send + Sync {
     fn describe<'a>(&'a self, name: &'a str, table: &'a Table, wants_positions: bool) -> BoxFuture<'a, DescribedTable>;
 
     /// Reads the newest metadata from the store.
-    fn load<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, Result<LoadTableResponse, String>>;
+    fn load<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, Result<LoadedTable, String>>;
 }
 
 impl BrokerServices {

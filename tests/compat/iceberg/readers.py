@@ -69,13 +69,13 @@ def spark_rows(frame):
     return [row.asDict() for row in frame.selectExpr(*cells).collect()]
 
 
-def spark_by_catalogue(broker, _location, condition):
+def spark_by_catalogue(broker, _location, condition, table="sensors"):
     # A session keeps each catalogue, with its tables.
     name = f"tidemark_{uuid.uuid4().hex}"
     spark().conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
     spark().conf.set(f"spark.sql.catalog.{name}.type", "rest")
     spark().conf.set(f"spark.sql.catalog.{name}.uri", f"http://{broker.http}/iceberg")
-    return spark_rows(spark().sql(f"select * from {name}.default.sensors where {condition}"))
+    return spark_rows(spark().sql(f"select * from {name}.default.{table} where {condition}"))
 
 
 def spark_by_location(_broker, location, condition):

@@ -7,7 +7,7 @@ import math
 import pytest
 from confluent_kafka import Producer
 from pyiceberg.exceptions import NoSuchTableError
-from readers import READERS, catalogue
+from readers import READERS, catalogue, spark_by_catalogue
 
 ODD = {"loc": {"hall": "ä"}, "loc_hall": 2, "_pos": 3, "_file": "f", "_partition": 4, "T": 5, "a b": [1], "on": True}
 VALUES = [
@@ -54,7 +54,7 @@ def test_odd_values_keep_their_bytes_and_filters_find_them(filled):
     create(broker, location)
     broker.await_rows(len(VALUES))
     # This file lacks most columns, and the first one lacks this column.
-    broker.run("produce", "sensors", '{"late": 1}')
+    broker.run("produce", "sensors", '{"late": 1, "t": "1.10"}')
     broker.await_rows(len(VALUES) + 1)
 
     for read in READERS:
@@ -69,6 +69,7 @@ def test_odd_values_keep_their_bytes_and_filters_find_them(filled):
         assert base64.b64decode(json.loads(binary["_value"])["base64"]) == b"\xff\x00"
         assert tombstone["_value"] is None and tombstone["_raw"] is None
         assert late["late"] == 1 and late["_time"] == late["_timestamp"]
+        assert (late["t"], late["_raw"]) == (1.1, '{"late": 1, "t": "1.10"}')
         counts = {
             "t >= 29 and t < 100": 1,
             "s > 'y'": 1,
@@ -76,8 +77,12 @@ def test_odd_values_keep_their_bytes_and_filters_find_them(filled):
             "loc_hall = 'ä'": 1,
             "late is null": len(VALUES),
             "late = 1": 1,
-            "t is null": 6,
+            "t is null": 5,
             "_offset >= 37": 1,
         }
         for condition, count in counts.items():
             assert len(read(broker, location, condition)) == count, (read.__name__, condition)
+
+    assert catalogue(broker).load_table("default.sensors").inspect.entries().num_rows == 2
+    if spark_by_catalogue in READERS:
+        assert len(spark_by_catalogue(broker, location, "true", "sensors.files")) == 2

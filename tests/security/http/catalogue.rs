@@ -1,6 +1,6 @@
 //! The Iceberg catalogue shows a table only to those who may read all its topics.
 
-use harness::bucket::Bucket;
+use harness::{bucket::Bucket, until};
 
 use super::setup::{PASSWORD, embedded, standalone, start};
 
@@ -23,4 +23,10 @@ fn the_catalogue_needs_a_login_with_read_on_all_topics() {
         assert_eq!(https.basic("bob", PASSWORD).expect(200, LIST, "").json()["identifiers"], serde_json::json!([]));
         assert_eq!(https.basic("alice", PASSWORD).expect(200, LOAD, "").json()["metadata"]["location"], bucket.url());
     }
+    // The table keeps the rows of a deleted topic.
+    until("the table has its topics", || {
+        crate::iceberg::setup::metadata(&bucket)["properties"]["tidemark.version"] != "1"
+    });
+    broker.run("topic delete b.lake").success();
+    embedded(&broker).basic("bob", PASSWORD).expect(404, LOAD, "");
 }

@@ -142,6 +142,14 @@ impl Decoder {
         Ok(None)
     }
 
+    /// Returns the cause if the schema of the last record's value may still arrive. That record then does not count.
+    #[doc(hidden)]
+    pub fn take_missing_schema(&mut self) -> Option<String> {
+        let cause = self.pending[Side::Value as usize].take()?;
+        self.undecoded.records -= 1;
+        Some(cause)
+    }
+
     /// Returns the value that the last record had, if it was decoded only in part.
     #[doc(hidden)]
     pub fn original(&self) -> Option<&Bytes> {

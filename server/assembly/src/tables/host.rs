@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tidemark_export::iceberg::{Table, Totals, newest_metadata};
+use tidemark_export::iceberg::{Newest, Table, Totals};
 use tidemark_messages::table::{DescribedTable, LoadTableResponse, TableOptions, TablePositions};
 use tidemark_query::SchemaSource;
 use tidemark_server::{
-    api::{FoundTable, TableHost},
+    api::{FoundTable, LoadedTable, TableHost},
     metadata::Table as Definition,
 };
 use tidemark_store::S3Server;
@@ -42,15 +42,15 @@ impl Tables {
         Ok(FoundTable { id: table.id(), rows: table.totals().rows })
     }
 
-    async fn newest(&self, table: &Definition) -> Result<LoadTableResponse, Failure> {
-        let (metadata_location, metadata) = newest_metadata(self.store_of(table)?).await?;
+    async fn newest(&self, table: &Definition) -> Result<LoadedTable, Failure> {
+        let Newest { url: metadata_location, json: metadata, topics } = Newest::load(self.store_of(table)?).await?;
         let mut response = LoadTableResponse { metadata_location, metadata, ..Default::default() };
         if table.location.starts_with("s3://") {
             let S3Server { endpoint, region, has_bucket_in_path } =
                 S3Server::of(&self.locations.config(&table.location));
             response = LoadTableResponse { endpoint, region: Some(region), has_bucket_in_path, ..response };
         }
-        Ok(response)
+        Ok(LoadedTable { response, topics })
     }
 }
 
@@ -65,7 +65,7 @@ impl TableHost for Tables {
         Box::pin(in_time(table, self.find(table, adopts)))
     }
 
-    fn load<'a>(&'a self, table: &'a Definition) -> BoxFuture<'a, Result<LoadTableResponse, String>> {
+    fn load<'a>(&'a self, table: &'a Definition) -> BoxFuture<'a, Result<LoadedTable, String>> {
         Box::pin(in_time(table, self.newest(table)))
     }
 

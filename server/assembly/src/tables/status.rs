@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemark_client::wire::route_sources::RouteSources;
-use tidemark_export::iceberg::{Positions, Totals};
+use tidemark_export::iceberg::{Positions, Table, Totals};
 use tidemark_table::days::DaySchema;
 use tokio::time::Instant;
 
@@ -17,7 +17,6 @@ pub(super) struct Status {
     /// Why partitions cannot be read, and why the upkeep fails.
     pub unread: Option<String>,
     pub upkeep: Option<String>,
-    pub undecoded: Option<String>,
     /// For each partition that is behind: an end of its log that the table has not reached, and when the log had it.
     pub waiting: BTreeMap<(String, i32), (i64, Instant)>,
     pub lag: Option<Lag>,
@@ -37,6 +36,11 @@ pub(super) fn first_of(first: &str, count: usize) -> String {
 }
 
 impl Status {
+    pub fn show(&mut self, table: &Table) {
+        self.totals = Some(table.totals());
+        self.positions = Some(table.positions());
+    }
+
     /// Returns what needs attention besides [`Self::failure`]. Each sentence continues "the table NAME".
     pub fn problems(&self, sources: &RouteSources) -> Vec<String> {
         let has_read = |topic: &&String| self.positions.as_ref().is_some_and(|positions| positions.has(topic));
@@ -58,6 +62,11 @@ impl Status {
         } else if sources.topics.is_empty() {
             notes.push("no topic matches at the moment".to_owned());
         }
+        if let Some((name, _)) = sources.topics.iter().find(|(_, topic)| topic.is_compacted) {
+            notes.push(format!(
+                "topic {name} is compacted, so the table lacks the values that compaction has removed first"
+            ));
+        }
         let totals = self.totals.clone().unwrap_or_default();
         if totals.fields >= DaySchema::FIELDS_MAX {
             notes.push(format!("it has reached the limit of {} fields, so further ones get no column", totals.fields));
@@ -68,7 +77,11 @@ impl Status {
                 "{count} of its rows did not fit the columns; the column _raw has the whole value of each"
             ));
         }
-        notes.extend(self.undecoded.clone());
+        if let Totals { undecoded: count @ 1.., undecoded_example: example, .. } = totals {
+            notes.push(format!(
+                "{count} of its records could not be decoded and have kept their bytes, such as {example}"
+            ));
+        }
         notes
     }
 }

@@ -50,9 +50,7 @@ impl<'a> Writer<'a> {
     fn publish(&self) {
         let Some((table, appender)) = &self.loaded else { return };
         let mut status = self.running.status.lock();
-        status.totals = Some(table.totals());
-        status.positions = Some(table.positions());
-        status.undecoded.clone_from(&appender.undecoded);
+        status.show(table);
         status.unread = appender.failures().next().map(|((topic, partition), cause)| {
             let partitions = first_of(&format!("{topic}-{partition}"), appender.failures().len());
             format!("cannot read partition {partitions}, and goes on with the others: {cause}")
@@ -83,7 +81,7 @@ impl<'a> Writer<'a> {
         }
         let has_failures = appender.failures().len() > 0;
         let rest = if has_failures { Appender::rest(table) } else { Duration::MAX };
-        self.running.status.lock().positions = Some(table.positions());
+        self.running.status.lock().show(table);
         let merged = self.merger.step(table).await;
         let failure = swept.as_ref().err().or(merged.as_ref().err()).map(Failure::in_one_line);
         self.running.status.lock().upkeep = failure.or_else(|| self.merger.failure().map(str::to_owned));
@@ -131,7 +129,11 @@ async fn admit(
     } else if table.writers().last() == Some(&definition.writer) {
         Ok(())
     } else if table.writers().contains(&definition.writer) {
-        let failure = Failure::new(format!("the cluster {} or a restored copy has taken it over", table.cluster()));
+        let other = match table.cluster() {
+            id if id == image.cluster_id() => "a restored copy of this cluster".to_owned(),
+            id => format!("the cluster {id}"),
+        };
+        let failure = Failure::new(format!("{other} has taken it over"));
         Err(failure.next(format!("delete it here, or to take it back, {again} with --adopt")))
     } else {
         appender.take_over(table, sources, image.cluster_id(), definition.writer).await

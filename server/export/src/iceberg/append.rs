@@ -41,8 +41,8 @@ pub struct Appender {
     pub(super) pattern: String,
     /// It has the permissions of the table's creator.
     pub(super) client: Client,
-    /// It records the losses.
-    admin: Admin,
+    /// It has the broker's permissions.
+    pub(super) admin: Admin,
     pub(super) schemas: Option<SchemaSource>,
     /// The partition with which the last step has ended early. The next one begins behind it, so each gets its turn.
     last: Option<(String, i32)>,
@@ -50,8 +50,8 @@ pub struct Appender {
     failed: BTreeMap<(String, i32), (String, Instant)>,
     /// The partitions whose logs have the table's last record, with the leader epochs in which that was checked.
     pub(super) checked: BTreeMap<(String, i32), Option<i32>>,
-    /// The last sentence about records that could not be decoded.
-    pub undecoded: Option<String>,
+    /// Since when partitions have waited for a schema.
+    pub(super) awaiting_schema: BTreeMap<(String, i32), Instant>,
 }
 
 /// What the table may lack of a partition.
@@ -82,7 +82,7 @@ impl Appender {
             last: None,
             failed: BTreeMap::new(),
             checked: BTreeMap::new(),
-            undecoded: None,
+            awaiting_schema: BTreeMap::new(),
         }
     }
 
@@ -100,7 +100,7 @@ impl Appender {
     pub async fn step(&mut self, table: &mut Table, sources: &Sources, pass: Pass) -> Result<bool, Failure> {
         let began = Instant::now();
         let mut state = table.state.clone();
-        let losses = Vec::from_iter(self.follow_topics(table, &mut state, sources));
+        let losses = Vec::from_iter(self.follow_topics(table, &mut state, sources).await);
         let parts = self.unread(table, &state, sources, pass).await;
         self.choose_first_types(&mut state, sources, &parts).await;
         let rows = DayRows::new(state.schema.clone(), table.terms.file_bytes / 2, table.terms.environment.now_ms());
@@ -133,6 +133,7 @@ impl Appender {
     /// Returns what the table lacks, beginning with the partition whose turn it is.
     async fn unread(&mut self, table: &Table, state: &State, sources: &Sources, pass: Pass) -> Vec<Unread> {
         self.failed.retain(|(topic, _), _| sources.topics.contains_key(topic));
+        self.awaiting_schema.retain(|(topic, _), _| sources.topics.contains_key(topic));
         self.checked.retain(|(topic, _), _| sources.topics.contains_key(topic));
         let mut wanted = partitions_of(sources, OffsetSpec::Latest);
         wanted.retain(|(topic, partition, _)| match self.failed.get(&((*topic).to_owned(), *partition)) {

@@ -23,4 +23,4 @@ pub use append::{Appender, Pass, Sources};
 pub use merge::Merger;
 pub use state::Positions;
 pub use sweep::Sweeper;
-pub use table::{Table, Terms, Totals, newest_metadata};
+pub use table::{Newest, Table, Terms, Totals};

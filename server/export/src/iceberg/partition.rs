@@ -1,6 +1,6 @@
 //! Exports the new records of one partition into the rows of a step, and accounts for those that are lost.
 
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use tidemark_client::{
     MissCause, Missed, ReadError,
@@ -8,6 +8,7 @@ use tidemark_client::{
 };
 use tidemark_query::Query;
 use tidemark_table::{Export, ExportConfig, ExportError, Format, Part, TableRange, glance};
+use tokio::time::Instant;
 
 use super::{
     Appender, Sources, Table,
@@ -15,10 +16,15 @@ use super::{
     objects::{BIRTHS, damaged},
     state::State,
 };
-use crate::{births, failure::Failure};
+use crate::{births, failure::Failure, time};
 
 /// The most partitions that have a say in the first types.
 const SAMPLED_PARTS_MAX: usize = 100;
+/// A partition waits for a schema for this many intervals, within these limits. Other bytes can look like Avro, so the wait
+/// must end.
+const SCHEMA_INTERVALS: u32 = 12;
+const SCHEMA_WAIT_MIN: Duration = Duration::from_secs(30);
+const SCHEMA_WAIT_MAX: Duration = Duration::from_hours(1);
 
 impl Appender {
     fn config<'a>(
@@ -30,7 +36,8 @@ impl Appender {
             schemas: self.schemas.clone(),
             format: Format::Parquet,
             is_incremental: true,
-            allows_missed: true,
+            passes_missed: true,
+            is_impatient: true,
             ..ExportConfig::default()
         })
     }
@@ -68,7 +75,10 @@ impl Appender {
         if part.offsets() == 0 {
             return Ok(true);
         }
-        let config = self.config([(&part.topic, payload)].into_iter())?;
+        let key = (part.topic.clone(), part.partition);
+        let patience = (table.terms.interval * SCHEMA_INTERVALS).clamp(SCHEMA_WAIT_MIN, SCHEMA_WAIT_MAX);
+        let has_given_up = self.awaiting_schema.get(&key).is_some_and(|since| since.elapsed() >= patience);
+        let config = ExportConfig { allows_missed: has_given_up, ..self.config([(&part.topic, payload)].into_iter())? };
         let range = TableRange::committed(vec![part.clone()]);
         let mut export =
             Export::sampling(self.client.clone(), config, range, Some(draft.rows.schema().shape().clone()))?;
@@ -82,7 +92,7 @@ impl Appender {
         let filled = export.fill(&mut draft.rows).await;
         draft.rows.last_record().into_iter().for_each(|(offset, timestamp_ms)| place.note_row(offset, timestamp_ms));
         if export.report.missed.iter().any(|missed| missed.cause == MissCause::Truncated) {
-            self.checked.remove(&(part.topic.clone(), part.partition));
+            self.checked.remove(&key);
         }
         // The next step begins a topic that was created again.
         let reached = export.cursor().and_then(|cursor| cursor.position(part.partition));
@@ -115,13 +125,22 @@ impl Appender {
             topic.births =
                 Some(table.objects.add(&format!("{BIRTHS}/births"), table.version + 1, "gz", packed.into()).await?);
         }
-        if let Some(note) = export.report.undecoded.note("could not be decoded, and kept their bytes") {
-            self.undecoded = Some(note);
+        if export.report.undecoded.records > 0 {
+            draft.state.undecoded += export.report.undecoded.records;
+            draft.state.undecoded_example.clone_from(&export.report.undecoded.first);
         }
         match failure {
-            _ if offset != part.start.offset => Ok(offset >= part.end),
-            Some(error) => Err(error.into()),
-            None => Ok(true),
+            Some(ExportError::Undecoded(cause)) => {
+                self.awaiting_schema.entry(key).or_insert_with(Instant::now);
+                let patience = time::format_span(patience.as_millis() as i64);
+                Err(Failure::new(format!("it waits up to {patience} for the schema of {cause}")))
+            }
+            Some(error) if offset == part.start.offset => Err(error.into()),
+            _ if offset != part.start.offset && offset < part.end => Ok(false),
+            _ => {
+                self.awaiting_schema.remove(&key);
+                Ok(true)
+            }
         }
     }
 

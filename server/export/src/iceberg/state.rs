@@ -20,6 +20,9 @@ pub(super) struct State {
     pub schema: DaySchema,
     /// The number of rows with a value in `_raw`.
     pub misfits: u64,
+    /// The number of records that could not be decoded, and the place of one with the cause.
+    pub undecoded: u64,
+    pub undecoded_example: String,
     pub positions: Positions,
     /// The files of the first mark's snapshot and all later files are kept.
     pub marks: Vec<Mark>,

@@ -36,6 +36,8 @@ pub struct Totals {
     /// The fields that have a column.
     pub fields: usize,
     pub misfits: u64,
+    pub undecoded: u64,
+    pub undecoded_example: String,
     /// The time of the newest snapshot.
     pub updated_ms: Option<i64>,
 }
@@ -63,11 +65,25 @@ fn newest(objects: &Objects, listed: &[String]) -> Result<u64, Failure> {
     })
 }
 
-/// Returns the URL and the JSON of the newest version.
-pub async fn newest_metadata(store: SharedStore) -> Result<(String, Bytes), Failure> {
-    let objects = Objects::new(store);
-    let name = metadata_name(newest(&objects, &list(&objects).await?)?);
-    Ok((objects.url_of(&name), objects.store.get(&name, None).await?))
+/// The newest version of a table, for its readers.
+#[derive(Debug)]
+pub struct Newest {
+    pub url: String,
+    pub json: Bytes,
+    /// All topics that the table has ever read.
+    pub topics: Vec<String>,
+}
+
+impl Newest {
+    pub async fn load(store: SharedStore) -> Result<Self, Failure> {
+        let objects = Objects::new(store);
+        let name = metadata_name(newest(&objects, &list(&objects).await?)?);
+        let url = objects.url_of(&name);
+        let json = objects.store.get(&name, None).await?;
+        let parsed: serde_json::Value = serde_json::from_slice(&json).map_err(|error| damaged(&url, error))?;
+        let state = read_state(&objects, parsed["properties"][STATE].as_str().unwrap_or_default()).await?;
+        Ok(Self { url, json, topics: state.positions.0.keys().cloned().collect() })
+    }
 }
 
 impl Table {
@@ -170,6 +186,8 @@ impl Table {
             bytes: total("total-files-size"),
             fields: self.state.schema.fields(),
             misfits: self.state.misfits,
+            undecoded: self.state.undecoded,
+            undecoded_example: self.state.undecoded_example.clone(),
             updated_ms: current.map(|current| current.timestamp_ms),
         }
     }

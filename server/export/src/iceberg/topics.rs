@@ -1,19 +1,24 @@
 //! Keeps the topics in the state of a table in line with those of the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use tidemark_client::{
     admin::OffsetSpec,
-    wire::{health::Loss, topic_pattern},
+    wire::{health::Loss, topic_pattern, undo::UndoTopic},
 };
+use tidemark_operations::BROKER_TIMEOUT;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{
     Appender, Sources, Table,
     snapshot::Change,
-    state::{Place, State},
+    state::{Place, State, Topic},
 };
 use crate::{failure::Failure, time};
+
+/// The most topics that a loss names.
+const NAMES_MAX: usize = 5;
 
 impl Appender {
     /// Makes this the table's writer. The topics that the table lacks begin with their oldest records.
@@ -38,15 +43,15 @@ impl Appender {
         table.commit(state, Change::default()).await
     }
 
-    /// Notes the topics that are new, deleted, or created again. Nobody knows what a deleted topic got after the last step.
-    pub(super) fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
-        let mut deleted = BTreeSet::new();
+    /// Notes the topics that are new, deleted, or created again. Returns a loss if a deleted one may have had unread records.
+    pub(super) async fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
+        let mut deleted = BTreeMap::new();
         for (name, known) in table.state.positions.0.iter() {
             let is_there = sources.topics.get(name).is_some_and(|topic| topic.id == known.id);
             let is_wanted = topic_pattern::matches(&self.pattern, name) && !sources.forbidden.contains_key(name);
             if is_wanted && !is_there && !known.is_deleted {
                 state.positions.topic(name).is_deleted = true;
-                deleted.insert(name);
+                deleted.insert(name.as_str(), known);
             }
         }
         for (name, source) in &sources.topics {
@@ -61,16 +66,47 @@ impl Appender {
                 }
             }
         }
-        let others = if deleted.len() > 1 { format!(" and {} more", deleted.len() - 1) } else { String::new() };
+        if !deleted.is_empty() {
+            let answers = self.set_aside(deleted.keys().map(|name| (*name).to_owned()).collect()).await;
+            deleted.retain(|_, known| !answers.as_deref().is_some_and(|answers| was_read(known, answers)));
+        }
+        let mut names =
+            deleted.keys().copied().take(NAMES_MAX).map(str::to_owned).reduce(|all, name| all + ", " + &name)?;
+        if deleted.len() > NAMES_MAX {
+            names += &format!(" and {} more", deleted.len() - NAMES_MAX);
+        }
         let message = format!(
-            "the table {} lacks the records that it had not read when topic {}{others} was deleted, if there were any; it \
-             had last changed at {}",
+            "the table {} may lack the last records of {names}, because a deletion or a restore has removed that topic; the \
+             table had last changed at {}",
             self.name,
-            deleted.first()?,
             time::format(table.metadata.last_updated_ms)
         );
         Some(Loss::new(format!("table/{}/{}", table.id(), table.version), message))
     }
+
+    /// Returns what each broker has set aside of deleted topics, unless one does not answer.
+    async fn set_aside(&self, names: Vec<String>) -> Option<Vec<UndoTopic>> {
+        let ask = async {
+            let mut all = Vec::new();
+            for broker in self.admin.describe_cluster().await.ok()?.brokers {
+                all.extend(self.admin.describe_set_aside(broker.id, Some(names.clone())).await.ok()?.topics);
+            }
+            Some(all)
+        };
+        timeout(BROKER_TIMEOUT, ask).await.ok()?
+    }
+}
+
+/// Whether the records that were set aside prove that the table has read a deleted topic to its end.
+fn was_read(known: &Topic, answers: &[UndoTopic]) -> bool {
+    let answers: Vec<_> = answers.iter().filter(|answer| answer.id == known.id).collect();
+    let Some(first) = answers.first() else { return false };
+    let has_ended = |partition: i32| {
+        let ranges = answers.iter().flat_map(|answer| &answer.ranges).filter(|range| range.partition == partition);
+        ranges.map(|range| range.end).max().unwrap_or(0) == known.position(partition).offset
+    };
+    answers.iter().all(|answer| !answer.is_pending && answer.lost_brokers.is_empty())
+        && (0..first.partitions.len() as i32).all(has_ended)
 }
 
 pub(super) fn partitions_of(sources: &Sources, spec: OffsetSpec) -> Vec<(&str, i32, OffsetSpec)> {

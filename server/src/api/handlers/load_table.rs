@@ -34,8 +34,7 @@ async fn load(context: &RequestContext, name: Option<&str>) -> Result<LoadTableR
         return Ok(LoadTableResponse { names, ..Default::default() });
     };
     let loaded = context.table_host()?.load(table).await;
-    Ok(LoadTableResponse {
-        names,
-        ..loaded.map_err(|cause| ResourceError::new(ResponseError::KafkaStorageError, cause))?
-    })
+    let loaded = loaded.map_err(|cause| ResourceError::new(ResponseError::KafkaStorageError, cause))?;
+    let may_read = loaded.topics.iter().all(|topic| context.may_read_topic(topic));
+    Ok(if may_read { LoadTableResponse { names, ..loaded.response } } else { LoadTableResponse::default() })
 }

@@ -7,6 +7,10 @@ use uuid::Uuid;
 
 use super::{FieldReader, FieldWriter};
 
+/// A table that is this far behind has long been reported.
+const GRACE_INTERVALS: u32 = 6;
+const GRACE_MIN: Duration = Duration::from_hours(1);
+
 /// The definition of a table. Its positions are in the table itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Table {
@@ -36,6 +40,11 @@ impl Table {
     /// Whether it takes the records of a topic.
     pub fn reads(&self, topic: &str) -> bool {
         topic_pattern::matches(&self.source, topic) && !is_state(topic)
+    }
+
+    /// Returns for how long retention and compaction spare the new records of its topics, whatever their timestamps are.
+    pub fn grace(&self) -> Duration {
+        (self.interval * GRACE_INTERVALS).max(GRACE_MIN)
     }
 
     pub(super) fn write(&self, out: &mut FieldWriter) {

@@ -284,7 +284,8 @@ impl Partitions {
         if let Some(groups) = self.groups.get() {
             groups.throttle(super::throttles::of(new, self.config.node_id, &self.config.broker_defaults));
         }
-        let defaults_changed = old.restore() != new.restore() || !new.has_defaults_of(old);
+        let defaults_changed =
+            old.restore() != new.restore() || old.tables() != new.tables() || !new.has_defaults_of(old);
         if defaults_changed {
             self.cleaner.send_replace(self.config.cleaner.changed_by(new, self.config.node_id));
         }

@@ -2,7 +2,7 @@
 //! clock, and `hold` and `queue_hold` protect records. A round may free disk space, so it also retries partitions that could
 //! not be created.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use super::{clock_history::SegmentTimes, partition::Partition, partitions::Partitions};
 use crate::{log::LogConfig, os::cached::when_cached, raft::Role};
@@ -83,7 +83,11 @@ impl Partition {
             return;
         }
         let now_ms = now_ms.filter(|now_ms| *now_ms >= self.settings.load().undo.kept_until_ms);
-        let aged_from = |offsets, timestamp_ms| times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms));
+        let Some(spared) = self.first_offset_spared_for_tables(now_ms).await else { return };
+        let aged_from = |offsets: Range<i64>, timestamp_ms| match now_ms {
+            Some(now_ms) if offsets.end > spared => now_ms,
+            _ => times.of(offsets, timestamp_ms, |ms| self.clock.precedes_build(ms)),
+        };
         let expired =
             self.replica.read_log(|log| log.expired_log_start_by(now_ms.unwrap_or(i64::MIN), aged_from)).await;
         // Nothing is deleted if the replica has no log or a segment cannot be read.
@@ -96,6 +100,12 @@ impl Partition {
             partitions.set_expired_aside(self, start, now_ms, aged_from).await;
             self.delete_before(start).await;
         }
+    }
+
+    /// A backlog can have expired when it arrives, and would be gone before a table's next commit.
+    async fn first_offset_spared_for_tables(&self, now_ms: Option<i64>) -> Option<i64> {
+        let Some((now_ms, grace_ms)) = now_ms.zip(self.settings.load().table_grace_ms) else { return Some(i64::MAX) };
+        self.replica.read_log(|log| log.first_offset_written_since(now_ms - grace_ms)).await.ok()
     }
 
     /// Returns false if the log start offset could not be moved.

@@ -105,6 +105,9 @@ pub struct PartitionSettings {
     pub when_disk_full: WhenDiskFull,
     /// Whether retention waits until the operator has confirmed a restore.
     pub is_retention_paused: bool,
+    /// How long a segment stays after it was written, if an Iceberg table reads the topic and the timestamps are old.
+    #[doc(hidden)]
+    pub table_grace_ms: Option<i64>,
     /// The offset up to which the records come from a backup, by partition.
     pub restored_ends: Vec<i64>,
     /// The leader epochs of a restored topic are above this one. It is 0 for other topics.
@@ -214,6 +217,7 @@ impl PartitionSettings {
             has_priority: false,
             when_disk_full: WhenDiskFull::Keep,
             is_retention_paused: false,
+            table_grace_ms: None,
             restored_ends: Vec::new(),
             restored_epoch: 0,
             announced_ends: Vec::new(),
