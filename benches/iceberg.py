@@ -9,6 +9,7 @@ without a table. pyiceberg checks that the table has each record once.
 """
 
 import argparse
+import contextlib
 import json
 import random
 import statistics
@@ -16,7 +17,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
@@ -106,6 +107,29 @@ def wait_until(holds: Callable[[], bool]) -> None:
         time.sleep(0.1)
 
 
+@contextlib.contextmanager
+def sampling(core: Core) -> Iterator[list[float]]:
+    samples = [core.memory_mb()]
+    has_ended = threading.Event()
+
+    def sample() -> None:
+        while not has_ended.wait(0.01):
+            samples.append(core.memory_mb())
+
+    sampler = threading.Thread(target=sample)
+    sampler.start()
+    try:
+        yield samples
+    finally:
+        has_ended.set()
+        sampler.join()
+
+
+def print_memory(samples: list[float]) -> None:
+    peak = max(samples)
+    print(f"  RssAnon at most {peak:.0f} MB, {peak / MEMORY_GOAL_MB:.2f} × the goal; {samples[0]:.0f} MB without the table")
+
+
 def check(core: Core, location: Path, columns: list[str]) -> Any:
     rows = StaticTable.from_metadata(f"file://{location}").scan(selected_fields=tuple(columns)).to_arrow()
     assert rows.num_rows == rows.group_by(PLACE).aggregate([]).num_rows == core.written
@@ -114,15 +138,16 @@ def check(core: Core, location: Path, columns: list[str]) -> Any:
 
 def measure_day(core: Core, rounds: int, readings: int) -> None:
     """Yesterday passes in as many commits as a day has with the default interval."""
-    location = core.create("day", 1)
     begun_ms = (int(time.time() * 1000) // DAY_MS - 1) * DAY_MS
     step_ms = DAY_MS // rounds
     most = 0
-    for at in range(begun_ms, begun_ms + rounds * step_ms, step_ms):
-        core.write(range(at, at + step_ms, step_ms // readings)[:readings], core.topics)
-        core.await_rows("day")
-        most = max(most, int(core.summary("day")["total-data-files"]))
-    files = core.await_merges("day", 1)
+    with sampling(core) as samples:
+        location = core.create("day", 1)
+        for at in range(begun_ms, begun_ms + rounds * step_ms, step_ms):
+            core.write(range(at, at + step_ms, step_ms // readings)[:readings], core.topics)
+            core.await_rows("day")
+            most = max(most, int(core.summary("day")["total-data-files"]))
+        files = core.await_merges("day", 1)
     floor = core.folder / "floor.parquet"
     pyarrow.parquet.write_table(check(core, location, ["*"]), floor, compression="zstd")
     size = int(core.summary("day")["total-files-size"])
@@ -133,6 +158,7 @@ def measure_day(core: Core, rounds: int, readings: int) -> None:
     # Each version writes its state, its metadata and the hint. No other object has expired yet.
     puts = 3 * versions + sum(len(list((location / folder).iterdir())) for folder in ["data", "manifests"])
     print(f"  {versions} versions and {puts} PUTs, {puts / versions:.1f} for each")
+    print_memory(samples)
     core.run("table", "delete", "day")
 
 
@@ -157,28 +183,17 @@ def measure_history(core: Core, days: range, readings: int) -> None:
     core.stop()
     core.start()
     time.sleep(3)
-    samples = [core.memory_mb()]
-    has_ended = threading.Event()
-
-    def sample() -> None:
-        while not has_ended.wait(0.01):
-            samples.append(core.memory_mb())
-
-    sampler = threading.Thread(target=sample)
-    sampler.start()
     name = f"history-{days.stop}"
-    begun = time.monotonic()
-    location = core.create(name, 1)
-    core.await_rows(name)
-    seconds = time.monotonic() - begun
-    files = core.await_merges(name, 1)
-    has_ended.set()
-    sampler.join()
+    with sampling(core) as samples:
+        begun = time.monotonic()
+        location = core.create(name, 1)
+        core.await_rows(name)
+        seconds = time.monotonic() - begun
+        files = core.await_merges(name, 1)
     check(core, location, PLACE)
     core.run("table", "delete", name)
     print(f"a history of {days.stop} days and {core.written:,} rows: {core.written / seconds:,.0f} rows/s, {files} files")
-    peak = max(samples)
-    print(f"  RssAnon at most {peak:.0f} MB, {peak / MEMORY_GOAL_MB:.2f} × the goal; {samples[0]:.0f} MB without the table")
+    print_memory(samples)
 
 
 def main() -> None:

@@ -2,11 +2,14 @@
 
 use std::fs;
 
-use harness::{http::Http, requests::produce, topics};
-use tidemark_record::Compression;
+use harness::{http::Http, requests::produce};
+use tidemark_record::BatchBuilder;
 
 use super::setup::*;
-use crate::fleet::setup::{await_health, await_problem};
+use crate::{
+    buckets::tiering::setup::{offset, tiered},
+    fleet::setup::{await_health, await_problem},
+};
 
 #[test]
 fn the_check_the_console_and_the_metrics_show_the_lag_while_the_store_is_away() {
@@ -45,25 +48,29 @@ fn a_table_does_not_wait_for_its_interval_if_retention_would_come_first() {
 
 #[test]
 fn retention_and_compaction_spare_new_records_for_the_next_commit() {
-    let often = broker().set("log.retention.check.interval.ms", "50").set("log.cleaner.backoff.ms", "50");
-    let (broker, bucket) = (often.start(), Bucket::file());
+    let (store, bucket) = (Bucket::file(), Bucket::file());
+    let often = tiered(broker(), &store).set("tidemark.remote.topics", "cold*").set("log.cleaner.backoff.ms", "50");
+    let broker = often.start();
     let compacted = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
-    for line in ["t old".to_owned(), format!("keyed.t keyed {compacted}")] {
+    for line in ["t old cold.t -c retention.ms=86400000".to_owned(), format!("keyed.t keyed {compacted}")] {
         cli(&broker, &format!("topic create {line}")).success();
     }
     create(&broker, &bucket, "--every 1h");
-    until("the first commit is over", || listed(&broker)["lag"] == 0);
-    for topic in ["t", "old"] {
-        let expired = topics::batch(Compression::None, [(1_000_000_000_000, r#"{"n":0}"#)]);
-        assert_eq!(produce(&mut broker.connect(), topic, -1, expired).error_code, 0);
-    }
-    for (n, topic) in (1..5).flat_map(|n| [(n, "keyed.t"), (n, "keyed")]) {
-        write(&broker, topic, &format!("one:{{\"n\":{n}}}\n"));
-    }
+    until("the table has its topics", || metadata(&bucket)["properties"]["tidemark.version"] == "2");
+    let send = |topic: &str, n: i64| {
+        let mut batch = BatchBuilder::new();
+        batch.append_plain(1_000_000_000_000 + 1000 * n, Some(b"one"), Some(b"{}"));
+        assert_eq!(produce(&mut broker.connect(), topic, -1, batch.build().unwrap()).error_code, 0);
+    };
+    ["cold.t", "t", "old"].into_iter().for_each(|topic| send(topic, 0));
+    (1..5).for_each(|n| ["keyed.t", "keyed"].into_iter().for_each(|topic| send(topic, n)));
+    until("the backlog is uploaded", || offset(&broker, "cold.t", -5) == 0);
+    // Retention and compaction get several turns.
+    std::thread::sleep(std::time::Duration::from_secs(2));
     let count = |topic: &str| cli(&broker, &format!("consume {topic}")).out.lines().count();
     until("the topics without a table have lost records", || count("old") == 0 && count("keyed") < 4);
-    assert_eq!([count("t"), count("keyed.t")], [1, 4]);
+    assert_eq!(["t", "cold.t", "keyed.t"].map(count), [1, 1, 4]);
     let deleted = cli(&broker, "table delete lake");
-    assert!(deleted.err.contains("a lag of 5"), "{deleted:?}");
-    until("nothing spares them any more", || count("t") == 0 && count("keyed.t") < 4);
+    assert!(deleted.err.contains("a lag of 6"), "{deleted:?}");
+    until("nothing spares them any more", || count("t") + count("cold.t") == 0 && count("keyed.t") < 4);
 }

@@ -112,3 +112,24 @@ fn a_topic_that_is_filled_again_adds_only_the_records_that_differ() {
     fill([r#"{"n":0,"v":1}"#, r#"{"n":1,"v":2}"#, r#"{"n":2,"v":1,"more":1}"#, odd, not_a_number]);
     await_readings(&broker, &bucket, (0..2).chain(1..3).chain(2..6));
 }
+
+#[test]
+fn a_record_is_recognised_although_it_is_decoded_in_another_way_the_second_time() {
+    let (options, bucket) = (core(""), Bucket::file());
+    let old = options.clone().start();
+    let edge = join(&old, "plant", "");
+    write(&edge, "t", "k:oven n=0\n");
+    create(&old, &bucket, "");
+    until("the table has the first line", || listed(&old)["rows"] == 1);
+    let backups = Backups::of(&old);
+    write(&edge, "t", "k:oven n=1\n");
+    until("the table has both lines", || listed(&old)["rows"] == 2);
+    cli(&edge, "topic config set t tidemark.payload=influx").success();
+
+    let new = replaced(options, &backups, old);
+    write(&edge, "t", "k:oven n=2\n");
+    await_output(&new, "consume plant.t", r#""n":2"#);
+    cli(&new, "backup confirm").success();
+    until("the table is up to date", || listed(&new)["lag"] == 0 && listed(&new)["rows"].as_i64() >= Some(3));
+    assert_eq!(column(&rows(&bucket), "_offset"), serde_json::json!([0, 1, 2]));
+}

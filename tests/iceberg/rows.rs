@@ -133,3 +133,22 @@ fn a_history_that_exceeds_the_memory_takes_several_commits_in_which_each_topic_g
     assert!(snapshots.as_array().unwrap().len() >= 3, "{snapshots}");
     assert!(numbers(&rows_of(&bucket, &snapshots[1]).unwrap()).contains(&4000));
 }
+
+#[test]
+fn a_topic_that_came_and_went_between_two_commits_is_a_loss_unless_it_was_empty() {
+    let (broker, bucket) = (broker().start(), Bucket::file());
+    write(&broker, "before.t", &readings(0..1));
+    cli(&broker, "topic delete before.t").success();
+    create(&broker, &bucket, "");
+    cli(&broker, "table delete lake").success();
+    write(&broker, "brief.t", &readings(0..1));
+    for line in ["topic create empty.t", "topic delete brief.t empty.t"] {
+        cli(&broker, line).success();
+    }
+    until("both are set aside", || cli(&broker, "topic list --deleted").out.contains("empty.t"));
+    create(&broker, &bucket, "--every 1h");
+    await_output(&broker, "cluster losses", "the last records of brief.t, because");
+    // A new topic does not wait for the interval.
+    write(&broker, "new.t", &readings(1..2));
+    await_readings(&broker, &bucket, 1..2);
+}

@@ -39,11 +39,16 @@ def duckdb_connection():
     return connection
 
 
-def duckdb_by_catalogue(broker, _location, condition):
+def duckdb_attached(broker):
     connection = duckdb_connection()
     endpoint = f"http://{broker.http}/iceberg"
     connection.execute(f"attach '' as tidemark (type iceberg, endpoint '{endpoint}', authorization_type 'none')")
-    return rows_of(connection.sql(f"select * from tidemark.default.sensors where {condition}").to_arrow_table())
+    return connection
+
+
+def duckdb_by_catalogue(broker, _location, condition):
+    query = f"select * from tidemark.default.sensors where {condition}"
+    return rows_of(duckdb_attached(broker).sql(query).to_arrow_table())
 
 
 def duckdb_by_location(_broker, location, condition):

@@ -7,7 +7,7 @@ import math
 import pytest
 from confluent_kafka import Producer
 from pyiceberg.exceptions import NoSuchTableError
-from readers import READERS, catalogue, spark_by_catalogue
+from readers import READERS, catalogue, duckdb_attached, spark_by_catalogue
 
 ODD = {"loc": {"hall": "ä"}, "loc_hall": 2, "_pos": 3, "_file": "f", "_partition": 4, "T": 5, "a b": [1], "on": True}
 VALUES = [
@@ -86,3 +86,15 @@ def test_odd_values_keep_their_bytes_and_filters_find_them(filled):
     assert catalogue(broker).load_table("default.sensors").inspect.entries().num_rows == 2
     if spark_by_catalogue in READERS:
         assert len(spark_by_catalogue(broker, location, "true", "sensors.files")) == 2
+
+
+def test_duckdb_reads_the_version_at_the_start_of_its_transaction(filled):
+    broker, location = filled
+    broker.run("produce", "sensors", "1")
+    create(broker, location)
+    broker.await_rows(1)
+    connection = duckdb_attached(broker)
+    connection.execute("begin; select 1")
+    broker.run("produce", "sensors", "2")
+    broker.await_rows(2)
+    assert connection.sql("select count(*) from tidemark.default.sensors").fetchone() == (1,)

@@ -40,8 +40,13 @@ fn compacted_segments_are_read_alike() {
         let bytes = builder.build().unwrap();
         log.append(&bytes, &batch::verify(&bytes).unwrap(), 1, 0).unwrap();
     }
-    let compaction =
-        CompactionConfig { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms: 1000 };
+    let compaction = CompactionConfig {
+        min_lag_ms: 0,
+        grace_ms: 0,
+        max_lag_ms: i64::MAX,
+        min_dirty_ratio: 0.0,
+        delete_retention_ms: 1000,
+    };
     let settled = SettledMark { offset: log.log_end_offset(), next_index: log.next_index() };
     let plan = log.plan_compaction(&compaction, settled, T0).unwrap().unwrap();
     let mut pass = Pass::begin(&plan, 1 << 20, &Random::os(), &mut |_| true).unwrap();

@@ -3,14 +3,17 @@
 //! After a restore, a log uses offsets again that the table has passed. An edge then sends the same records once more, and
 //! a producer sends others. The cells tell the two apart.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use bytes::Bytes;
 use tidemark_query::{Row, Value};
 use tokio::task::yield_now;
 
 use super::{
-    DaySchema, RAW_ID, TIME_ID,
+    DaySchema, TIME_ID,
     cells::{micros, take_row},
     reader::DayReader,
     schema::{OFFSET_ID, PARTITION_ID, TOPIC_ID},
@@ -22,10 +25,16 @@ const DOUBT_BYTES: usize = 80;
 
 type Cells<'a, 'b> = &'a [(i32, Value<'b>)];
 
+struct Doubt {
+    row: Box<[u8]>,
+    /// Whether its twin would be from an earlier topic with the same name.
+    is_of_new_topic: bool,
+}
+
 #[derive(Default)]
 pub(super) struct Doubts {
     /// The rows that were not found yet: by their topic, and by their partition, their offset and the number of their doubt.
-    open: BTreeMap<String, BTreeMap<[i64; 3], Box<[u8]>>>,
+    open: BTreeMap<String, BTreeMap<[i64; 3], Doubt>>,
     is_found: Vec<bool>,
     timestamps: Option<RangeInclusive<i64>>,
     bytes: usize,
@@ -41,14 +50,14 @@ impl Doubts {
     }
 
     /// Returns the number of a row's doubt, counted from 1.
-    pub fn add(&mut self, row: &Row<'_>, encoded: &[u8]) -> u32 {
+    pub fn add(&mut self, row: &Row<'_>, encoded: &[u8], is_of_new_topic: bool) -> u32 {
         let own = micros(&row.timestamp()).map_or(i64::MIN..=i64::MAX, |timestamp| timestamp..=timestamp);
         let known = self.timestamps.take().unwrap_or(own.clone());
         self.timestamps = Some(*own.start().min(known.start())..=*own.end().max(known.end()));
         self.is_found.push(false);
         self.bytes += DOUBT_BYTES + encoded.len();
         let key = [row.partition.into(), row.record.offset, self.is_found.len() as i64];
-        self.open.entry(row.topic.to_owned()).or_default().insert(key, encoded.into());
+        self.open.entry(row.topic.to_owned()).or_default().insert(key, Doubt { row: encoded.into(), is_of_new_topic });
         self.is_found.len() as u32
     }
 
@@ -70,8 +79,9 @@ impl Doubts {
             [PARTITION_ID, OFFSET_ID].map(|id| cell(stored, id).and_then(Value::integer).unwrap_or(-1));
         let Some(Value::Text(topic)) = cell(stored, TOPIC_ID) else { return };
         let Some(open) = self.open.get_mut(&**topic) else { return };
-        let is_twin = |_: &_, encoded: &mut Box<[u8]>| {
-            is_same(schema, stored, &Vec::from_iter(take_row(schema, &mut &**encoded)))
+        let is_twin = |_: &_, doubt: &mut Doubt| {
+            let new = Vec::from_iter(take_row(schema, &mut &*doubt.row));
+            agree(stored, &new) && (!doubt.is_of_new_topic || have_same_fields(schema, stored, &new))
         };
         for ([.., number], _) in open.extract_if([partition, offset, 0]..[partition, offset, i64::MAX], is_twin) {
             self.is_found[number as usize - 1] = true;
@@ -83,21 +93,20 @@ fn cell<'a, 'b>(cells: Cells<'a, 'b>, wanted: i32) -> Option<&'a Value<'b>> {
     cells.iter().find(|(id, _)| *id == wanted).map(|(_, cell)| cell)
 }
 
-/// Whether two rows are those of one record. The table may have gained columns since, and the topic may name another time.
-fn is_same(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
-    let is_equal = |one: &Value<'_>, other: &Value<'_>| match (one, other) {
-        (Value::Double(one), Value::Double(other)) => one.to_bits() == other.to_bits(),
-        _ => one == other,
+/// Whether two rows have the same values in the columns that both have. Within one topic, that makes them rows of one record,
+/// because a new column, a new schema or another setting can change which cells a record has, and its time.
+fn agree(stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
+    stored.iter().filter(|(id, _)| *id != TIME_ID).all(|(id, own)| match (own, cell(new, *id)) {
+        (_, None) => true,
+        (Value::Double(own), Some(Value::Double(other))) => own.to_bits() == other.to_bits(),
+        (own, Some(other)) => own == other,
+    })
+}
+
+/// A topic that is filled again may have records that only add or drop a field.
+fn have_same_fields(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
+    let ids = |cells: Cells<'_, '_>| {
+        BTreeSet::from_iter(cells.iter().map(|(id, _)| *id).filter(|id| !schema.is_further(*id)))
     };
-    let counts = |id: i32| ![TIME_ID, RAW_ID].contains(&id);
-    let is_kept = |(id, own): &(i32, Value<'_>)| cell(new, *id).is_some_and(|other| is_equal(own, other));
-    let added = new.iter().map(|(id, _)| *id).filter(|id| counts(*id) && cell(stored, *id).is_none());
-    let added: Vec<_> = added.filter(|id| !schema.is_further(*id)).collect();
-    stored.iter().filter(|(id, _)| counts(*id)).all(is_kept)
-        && match [stored, new].map(|cells| cell(cells, RAW_ID)) {
-            [None, None] => added.is_empty(),
-            // A column takes more values once it has a further one.
-            [Some(_), None] => !added.is_empty() && added.iter().all(|id| schema.has_further(*id)),
-            [stored, new] => stored == new,
-        }
+    ids(stored) == ids(new)
 }

@@ -35,6 +35,8 @@ pub struct DayRows {
     doubts: Doubts,
     /// The table may have the records of the current partition below this offset.
     doubt_end: i64,
+    /// Below this offset, it may have those of an earlier topic with the same name.
+    earlier_end: i64,
     last_record: Option<(i64, i64)>,
 }
 
@@ -51,8 +53,10 @@ impl DayRows {
         self.bytes + self.doubts.bytes() >= self.bytes_max || self.days.len() >= DAYS_MAX
     }
 
-    /// Begins the rows of a partition. The table may have those below `doubt_end` already.
-    pub fn begin_partition(&mut self, doubt_end: i64) {
+    /// Begins the rows of a partition. The table may have those below `doubt_end` already, and below `earlier_end` it has
+    /// rows of an earlier topic with the same name.
+    pub fn begin_partition(&mut self, doubt_end: i64, earlier_end: i64) {
+        self.earlier_end = earlier_end;
         self.doubt_end = doubt_end;
         self.last_record = None;
     }
@@ -84,7 +88,7 @@ impl DayRows {
         put_row(out, &self.schema, &self.ids, cells);
         if row.record.offset < self.doubt_end {
             let (mut number, encoded) = out[before..].split_at_mut(size_of::<u32>());
-            number.put_u32(self.doubts.add(row, encoded));
+            number.put_u32(self.doubts.add(row, encoded, row.record.offset < self.earlier_end));
         }
         self.bytes += out.len() - before;
         self.last_record = Some((row.record.offset, row.record.timestamp_ms));

@@ -120,10 +120,6 @@ impl DaySchema {
         self.column(id).is_some_and(|column| self.shape.further.iter().any(|further| further.name == column.origin))
     }
 
-    pub(super) fn has_further(&self, id: i32) -> bool {
-        self.column(id).is_some_and(|column| self.shape.further.iter().any(|further| further.of == column.origin))
-    }
-
     /// Adds the columns of a shape that has grown from its own.
     pub fn grow(&mut self, shape: &Shape) {
         self.adopt(shape, &Columns::new(Arc::default(), shape, false));

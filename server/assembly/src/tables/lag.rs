@@ -69,7 +69,9 @@ pub(super) async fn measure(tables: &Tables, table: &Running) {
     let offsets: i64 = behind.iter().map(|one| one.offsets).sum();
     let waited = behind.iter().map(|one| one.waited).max().unwrap_or_default();
     let most_urgent = behind.iter().filter_map(|one| danger(tables, &image, one)).max_by(|a, b| a.0.total_cmp(&b.0));
-    if most_urgent.as_ref().is_some_and(|(share, _)| *share >= HURRY_SHARE) {
+    // A table can report the permanent deletion of a topic only if it knows of that topic.
+    let has_new_topic = sources.topics.iter().any(|(name, topic)| !positions.knows(name, topic.id));
+    if has_new_topic || most_urgent.as_ref().is_some_and(|(share, _)| *share >= HURRY_SHARE) {
         table.hurry.notify_one();
     }
     let is_late = waited >= (table.definition.interval * LATE_INTERVALS).max(LATE_MIN);

@@ -69,7 +69,11 @@ impl<'a> Writer<'a> {
         // A table whose store is away does not get this far, and so delays no other.
         let _turn = self.tables.turn.acquire().await;
         let image = self.tables.probe.state.image();
-        let sources = self.tables.probe.state.sources_of_table(&image, definition);
+        let deleted = image.undo().deleted.values().filter(|one| definition.reads(&one.topic.name));
+        let sources = Sources {
+            present: self.tables.probe.state.sources_of_table(&image, definition),
+            deleted: deleted.map(|one| (one.topic.name.clone(), one.topic.id, one.at_ms)).collect(),
+        };
         admit(self.running, &image, table, appender, &sources).await?;
         table.check_hint().await?;
         let swept = self.sweeper.step(table).await;

@@ -41,7 +41,10 @@ impl Tiering {
     }
 
     async fn plan_freeing(&self, partition: &Arc<Partition>, lacks_space: bool) -> Result<Option<ManifestUpdate>> {
-        let limits = partition.local_retention(lacks_space);
+        let mut limits = partition.local_retention(lacks_space);
+        if !lacks_space && let Some(first) = partition.first_offset_kept_for_tables(self.clock.wall_ms()).await {
+            limits.kept_from = limits.kept_from.min(first);
+        }
         let plan = |limits| partition.replica().plan_manifest_update(limits, self.clock.wall_ms());
         let Some(update) = plan(limits).await.filter(|update| update.frees) else { return Ok(None) };
         #[cfg(any(test, feature = "test-hooks"))]

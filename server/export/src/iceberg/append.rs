@@ -14,6 +14,7 @@ use tidemark_table::{
     days::{DayRows, RAW_ID, TIMESTAMP_ID},
 };
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{Table, manifest::DataFile, snapshot::Change, state::State, topics::partitions_of};
 use crate::failure::Failure;
@@ -26,7 +27,12 @@ const REST_MAX: Duration = Duration::from_secs(30);
 const UPLOADS_MAX: usize = 8;
 
 /// The topics that match a table's pattern.
-pub type Sources = RouteSources;
+#[derive(Debug)]
+pub struct Sources {
+    pub present: RouteSources,
+    /// The deleted ones that the cluster still knows, with their ids and the times of their deletion.
+    pub deleted: Vec<(String, Uuid, i64)>,
+}
 
 /// Which partitions a step reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +114,7 @@ impl Appender {
         let mut is_complete = true;
         for unread in parts {
             let place = (unread.part.topic.clone(), unread.part.partition);
-            match self.read(table, &mut draft, unread, &sources.topics[&place.0].payload).await {
+            match self.read(table, &mut draft, unread, &sources.present.topics[&place.0].payload).await {
                 Ok(has_ended) => {
                     self.failed.remove(&place);
                     is_complete &= has_ended;
@@ -132,9 +138,9 @@ impl Appender {
 
     /// Returns what the table lacks, beginning with the partition whose turn it is.
     async fn unread(&mut self, table: &Table, state: &State, sources: &Sources, pass: Pass) -> Vec<Unread> {
-        self.failed.retain(|(topic, _), _| sources.topics.contains_key(topic));
-        self.awaiting_schema.retain(|(topic, _), _| sources.topics.contains_key(topic));
-        self.checked.retain(|(topic, _), _| sources.topics.contains_key(topic));
+        self.failed.retain(|(topic, _), _| sources.present.topics.contains_key(topic));
+        self.awaiting_schema.retain(|(topic, _), _| sources.present.topics.contains_key(topic));
+        self.checked.retain(|(topic, _), _| sources.present.topics.contains_key(topic));
         let mut wanted = partitions_of(sources, OffsetSpec::Latest);
         wanted.retain(|(topic, partition, _)| match self.failed.get(&((*topic).to_owned(), *partition)) {
             Some((_, tried)) => tried.elapsed() >= Self::rest(table) / 2,

@@ -19,6 +19,8 @@ pub(super) const DAY_ID: i32 = 1000;
 /// Every reader loads all snapshots and schemas, so there are no more than these.
 const SNAPSHOTS_MAX: usize = 400;
 const SCHEMAS_MAX: usize = 8;
+/// A reader of the bare location needs the version that it has read last.
+pub(super) const VERSIONS_KEPT: u64 = 100;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -43,7 +45,15 @@ pub(super) struct Metadata {
     /// The current one is the last.
     pub snapshots: Vec<Snapshot>,
     snapshot_log: Vec<Value>,
-    metadata_log: Vec<Value>,
+    metadata_log: Vec<EarlierVersion>,
+}
+
+/// DuckDB reads the version that was current when its transaction began.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct EarlierVersion {
+    timestamp_ms: i64,
+    metadata_file: String,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -129,6 +139,12 @@ impl Metadata {
         schema
     }
 
+    /// Notes the URL of this version, before it becomes the next one.
+    pub fn log_version(&mut self, metadata_file: String) {
+        self.metadata_log.push(EarlierVersion { timestamp_ms: self.last_updated_ms, metadata_file });
+        self.metadata_log.drain(..self.metadata_log.len().saturating_sub(VERSIONS_KEPT as usize - 1));
+    }
+
     /// Returns how many snapshots were replaced before a time.
     pub fn expired(&self, expiry_ms: i64) -> usize {
         self.snapshots.iter().skip(1).take_while(|next| next.timestamp_ms <= expiry_ms).count()
@@ -144,6 +160,7 @@ impl Metadata {
             snapshot.schema_id = snapshot.schema_id.max(oldest_schema);
             snapshot.timestamp_ms = snapshot.timestamp_ms.min(now_ms);
         }
+        self.metadata_log.iter_mut().for_each(|earlier| earlier.timestamp_ms = earlier.timestamp_ms.min(now_ms));
         self.last_updated_ms = now_ms;
         self.current_snapshot_id = self.snapshots.last().map(|current| current.snapshot_id);
         self.refs =

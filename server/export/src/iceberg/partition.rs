@@ -50,7 +50,7 @@ impl Appender {
         }
         let sampled = parts.iter().copied().step_by(parts.len().div_ceil(SAMPLED_PARTS_MAX));
         let range = TableRange::committed(sampled.cloned().collect());
-        let settings = range.parts.iter().map(|part| (&part.topic, &*sources.topics[&part.topic].payload));
+        let settings = range.parts.iter().map(|part| (&part.topic, &*sources.present.topics[&part.topic].payload));
         if let Ok(config) = self.config(settings)
             && let Ok(shape) = glance(&self.client, &config, &range, Some(state.schema.shape()), &|_| ()).await
         {
@@ -88,7 +88,7 @@ impl Appender {
         }
         let place = topic.partitions.entry(part.partition).or_default();
         let rows_end = place.rows_end;
-        draft.rows.begin_partition(rows_end);
+        draft.rows.begin_partition(rows_end, place.earlier_end);
         let filled = export.fill(&mut draft.rows).await;
         draft.rows.last_record().into_iter().for_each(|(offset, timestamp_ms)| place.note_row(offset, timestamp_ms));
         if export.report.missed.iter().any(|missed| missed.cause == MissCause::Truncated) {

@@ -24,6 +24,8 @@ pub(super) struct State {
     pub undecoded: u64,
     pub undecoded_example: String,
     pub positions: Positions,
+    /// The deletions of topics up to this time are accounted for.
+    pub deletions_seen_ms: i64,
     /// The files of the first mark's snapshot and all later files are kept.
     pub marks: Vec<Mark>,
 }
@@ -51,6 +53,8 @@ pub(super) struct Place {
     pub epoch: Option<i32>,
     /// No row with this topic's name and this partition has this offset or a higher one.
     pub rows_end: i64,
+    /// The same for the rows of earlier topics with this name.
+    pub earlier_end: i64,
     /// The number of offsets that were lost before they were read.
     pub missed: i64,
     /// The offsets and the timestamps of some records that the table has, oldest first. See `anchors.rs`.
@@ -80,6 +84,11 @@ impl Positions {
     /// Returns the next offset that the table reads in a partition of the topic with this id.
     pub fn offset(&self, topic: &str, id: Uuid, partition: i32) -> i64 {
         self.0.get(topic).filter(|topic| topic.id == id).map_or(0, |topic| topic.position(partition).offset)
+    }
+
+    /// Whether the table knows of the topic with this id.
+    pub fn knows(&self, topic: &str, id: Uuid) -> bool {
+        self.0.get(topic).is_some_and(|topic| topic.id == id)
     }
 
     /// Whether the table has read a topic with this name.

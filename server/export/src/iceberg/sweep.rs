@@ -10,15 +10,13 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::{
     Table, avro,
     manifest::Manifest,
-    metadata::Metadata,
+    metadata::{Metadata, VERSIONS_KEPT},
     objects::{self, BIRTHS, DATA, MANIFESTS, METADATA, version_of_metadata},
     snapshot::Change,
     state::Mark,
 };
 use crate::failure::Failure;
 
-/// A reader of the bare location needs the version that it has read last.
-const VERSIONS_KEPT: u64 = 100;
 /// Files stay longer than their snapshots by about one part in this many.
 const MARKS_PER_LIFE: i64 = 8;
 /// The most objects that are deleted at once.

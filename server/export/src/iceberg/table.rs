@@ -105,7 +105,12 @@ impl Table {
         }
         require_conditions(&*store, terms.environment.random()).await?;
         let metadata = Metadata::new(terms.environment.random().uuid(), objects.location.clone());
-        let state = State { format: FORMAT, cluster: cluster.to_owned(), ..State::default() };
+        let state = State {
+            format: FORMAT,
+            cluster: cluster.to_owned(),
+            deletions_seen_ms: terms.environment.now_ms(),
+            ..State::default()
+        };
         let mut table = Self {
             objects,
             terms,
@@ -196,6 +201,9 @@ impl Table {
     pub(super) async fn commit(&mut self, mut state: State, change: Change) -> Result<(), Failure> {
         let version = self.version + 1;
         let mut metadata = self.metadata.clone();
+        if self.version > 0 {
+            metadata.log_version(self.objects.url_of(&metadata_name(self.version)));
+        }
         let schema = metadata.set_schema(&state.schema);
         let mut manifests = self.manifests.clone();
         if !change.is_empty() {

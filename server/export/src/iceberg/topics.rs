@@ -1,6 +1,6 @@
 //! Keeps the topics in the state of a table in line with those of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use tidemark_client::{
     admin::OffsetSpec,
@@ -36,7 +36,7 @@ impl Appender {
         new.retain(|(topic, ..)| !state.positions.has(topic));
         for (name, partition, listed) in self.client.admin().list_offsets(&new).await {
             let topic = state.positions.topic(&name);
-            topic.id = sources.topics[&name].id;
+            topic.id = sources.present.topics[&name].id;
             topic.partitions.entry(partition).or_default().offset =
                 listed.ok().and_then(|listed| listed.offset).unwrap_or(0);
         }
@@ -45,35 +45,49 @@ impl Appender {
 
     /// Notes the topics that are new, deleted, or created again. Returns a loss if a deleted one may have had unread records.
     pub(super) async fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
-        let mut deleted = BTreeMap::new();
+        let mut deleted = Vec::new();
         for (name, known) in table.state.positions.0.iter() {
-            let is_there = sources.topics.get(name).is_some_and(|topic| topic.id == known.id);
-            let is_wanted = topic_pattern::matches(&self.pattern, name) && !sources.forbidden.contains_key(name);
+            let is_there = sources.present.topics.get(name).is_some_and(|topic| topic.id == known.id);
+            let is_wanted =
+                topic_pattern::matches(&self.pattern, name) && !sources.present.forbidden.contains_key(name);
             if is_wanted && !is_there && !known.is_deleted {
                 state.positions.topic(name).is_deleted = true;
-                deleted.insert(name.as_str(), known);
+                deleted.push((name.as_str(), known.clone()));
             }
         }
-        for (name, source) in &sources.topics {
+        // A topic may have come and gone between two steps.
+        for (name, id, at_ms) in sources.deleted.iter().filter(|(.., at_ms)| *at_ms > table.state.deletions_seen_ms) {
+            state.deletions_seen_ms = state.deletions_seen_ms.max(*at_ms);
+            if table.state.positions.0.get(name).is_none_or(|known| known.id != *id) {
+                deleted.push((name, Topic { id: *id, ..Topic::default() }));
+            }
+        }
+        for (name, source) in &sources.present.topics {
             if state.positions.0.get(name).is_none_or(|known| known.id != source.id || known.is_deleted) {
                 let topic = state.positions.topic(name);
                 topic.is_deleted = false;
                 if std::mem::replace(&mut topic.id, source.id) != source.id {
                     topic.births = None;
                     for place in topic.partitions.values_mut() {
-                        *place = Place { rows_end: place.rows_end, missed: place.missed, ..Place::default() };
+                        *place = Place {
+                            rows_end: place.rows_end,
+                            earlier_end: place.rows_end,
+                            missed: place.missed,
+                            ..Place::default()
+                        };
                     }
                 }
             }
         }
         if !deleted.is_empty() {
-            let answers = self.set_aside(deleted.keys().map(|name| (*name).to_owned()).collect()).await;
-            deleted.retain(|_, known| !answers.as_deref().is_some_and(|answers| was_read(known, answers)));
+            let answers = self.set_aside(deleted.iter().map(|(name, _)| (*name).to_owned()).collect()).await;
+            deleted.retain(|(_, known)| !answers.as_deref().is_some_and(|answers| was_read(known, answers)));
         }
+        let lacking = BTreeSet::from_iter(deleted.into_iter().map(|(name, _)| name));
         let mut names =
-            deleted.keys().copied().take(NAMES_MAX).map(str::to_owned).reduce(|all, name| all + ", " + &name)?;
-        if deleted.len() > NAMES_MAX {
-            names += &format!(" and {} more", deleted.len() - NAMES_MAX);
+            lacking.iter().take(NAMES_MAX).map(|name| (*name).to_owned()).reduce(|all, name| all + ", " + &name)?;
+        if lacking.len() > NAMES_MAX {
+            names += &format!(" and {} more", lacking.len() - NAMES_MAX);
         }
         let message = format!(
             "the table {} may lack the last records of {names}, because a deletion or a restore has removed that topic; the \
@@ -110,6 +124,6 @@ fn was_read(known: &Topic, answers: &[UndoTopic]) -> bool {
 }
 
 pub(super) fn partitions_of(sources: &Sources, spec: OffsetSpec) -> Vec<(&str, i32, OffsetSpec)> {
-    let topics = sources.topics.iter();
+    let topics = sources.present.topics.iter();
     topics.flat_map(|(name, topic)| (0..topic.partitions).map(move |index| (name.as_str(), index, spec))).collect()
 }

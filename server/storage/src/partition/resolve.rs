@@ -45,7 +45,7 @@ impl Partitions {
         let tables = image.tables().values().filter(|table| table.reads(&topic.name));
         if let Some(grace_ms) = tables.map(|table| table.grace().as_millis() as i64).max() {
             settings.table_grace_ms = Some(grace_ms.min(resolved.retention_ms)).filter(|ms| *ms > 0);
-            settings.compaction.iter_mut().for_each(|own| own.min_lag_ms = own.min_lag_ms.max(grace_ms));
+            settings.compaction.iter_mut().for_each(|own| own.grace_ms = grace_ms);
         }
         settings.damaged_slices.clone_from(&topic.damaged_slices);
         settings.payload = super::payload::TopicPayload::of(topic, self.config.open_clock);

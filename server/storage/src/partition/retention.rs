@@ -108,6 +108,16 @@ impl Partition {
         self.replica.read_log(|log| log.first_offset_written_since(now_ms - grace_ms)).await.ok()
     }
 
+    /// Returns the first offset that is spared for tables, if retention would delete it within the grace. It must then
+    /// stay on the disk, because a slice does not tell when its records have arrived.
+    #[doc(hidden)]
+    pub async fn first_offset_kept_for_tables(&self, now_ms: i64) -> Option<i64> {
+        let grace_ms = self.settings.load().table_grace_ms?;
+        let spared = self.first_offset_spared_for_tables(Some(now_ms)).await?;
+        let expired = self.replica.read_log(|log| log.expired_log_start(now_ms + grace_ms)).await.ok()?.ok()??;
+        (expired > spared).then_some(spared)
+    }
+
     /// Returns false if the log start offset could not be moved.
     pub(super) async fn delete_before(&self, start: i64) -> bool {
         let Ok(moved) = self.move_log_start(start) else { return false };

@@ -167,6 +167,7 @@ impl PartitionSettings {
         };
         let compaction = CompactionConfig {
             min_lag_ms: settings.min_compaction_lag_ms,
+            grace_ms: 0,
             max_lag_ms: settings.max_compaction_lag_ms,
             min_dirty_ratio: settings.min_cleanable_dirty_ratio,
             delete_retention_ms: settings.delete_retention_ms,
@@ -278,8 +279,13 @@ mod tests {
             ("min.cleanable.dirty.ratio", "0.25"),
             ("delete.retention.ms", "7000"),
         ]);
-        let expected =
-            CompactionConfig { min_lag_ms: 1000, max_lag_ms: 60_000, min_dirty_ratio: 0.25, delete_retention_ms: 7000 };
+        let expected = CompactionConfig {
+            min_lag_ms: 1000,
+            grace_ms: 0,
+            max_lag_ms: 60_000,
+            min_dirty_ratio: 0.25,
+            delete_retention_ms: 7000,
+        };
         assert_eq!(compacted.compaction, Some(expected));
     }
 

@@ -76,12 +76,17 @@ impl Log {
         let mut count = self.compacted_count();
         while self.segments.get(count + 1).is_some_and(|next| next.base_offset <= stable) {
             let is_recent = config.min_lag_ms > 0 && self.max_timestamp_of(count)? > recent_from;
-            if is_recent || self.is_addressed(count, settled)? {
+            if is_recent || self.is_in_grace(count, config.grace_ms, now_ms) || self.is_addressed(count, settled)? {
                 break;
             }
             count += 1;
         }
         Ok(count)
+    }
+
+    fn is_in_grace(&self, place: usize, grace_ms: i64, now_ms: i64) -> bool {
+        let modified_ms = || self.segments[place].file(&*self.disk, &self.dir).ok()?.modified_ms().ok()?;
+        grace_ms > 0 && modified_ms().is_some_and(|ms| ms.abs_diff(now_ms) < grace_ms.unsigned_abs())
     }
 
     /// Whether Raft may still need a frame in this or an earlier segment by its index.

@@ -33,7 +33,7 @@ fn log_config() -> LogConfig {
 }
 
 fn config(delete_retention_ms: i64) -> CompactionConfig {
-    CompactionConfig { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms }
+    CompactionConfig { min_lag_ms: 0, grace_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.0, delete_retention_ms }
 }
 
 fn settled(log: &Log) -> SettledMark {

@@ -18,8 +18,13 @@ const GENERATIONS: u64 = 4;
 type Content = BTreeMap<i64, (u8, Option<u64>)>;
 
 fn order(now_ms: i64, map_bytes: usize) -> CompactionOrder {
-    let config =
-        CompactionConfig { min_lag_ms: 0, max_lag_ms: i64::MAX, min_dirty_ratio: 0.1, delete_retention_ms: 40 };
+    let config = CompactionConfig {
+        min_lag_ms: 0,
+        grace_ms: 0,
+        max_lag_ms: i64::MAX,
+        min_dirty_ratio: 0.1,
+        delete_retention_ms: 40,
+    };
     CompactionOrder { config, needed_from: None, now_ms, map_bytes, bytes_per_second: f64::MAX }
 }
 
