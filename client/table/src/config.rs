@@ -61,9 +61,6 @@ pub struct ExportConfig {
     pub summary_bytes_max: usize,
     /// Like `allows_missed`, but an incremental export still waits for schemas.
     pub passes_missed: bool,
-    /// Whether an export that waits for schemas fails at once if one may still arrive, and for no other record.
-    #[doc(hidden)]
-    pub is_impatient: bool,
 }
 
 impl Default for ExportConfig {
@@ -81,7 +78,6 @@ impl Default for ExportConfig {
             bytes_max: u64::MAX,
             summary_bytes_max: 16 << 20,
             passes_missed: false,
-            is_impatient: false,
         }
     }
 }
@@ -91,6 +87,11 @@ impl ExportConfig {
     /// return to it.
     pub(crate) fn waits_for_schemas(&self) -> bool {
         self.is_incremental && !self.allows_missed && self.schemas.is_some()
+    }
+
+    /// Whether it then fails at once if a schema may still arrive, and for no other record.
+    pub(crate) fn is_impatient(&self) -> bool {
+        self.schemas.as_ref().is_some_and(SchemaSource::is_impatient)
     }
 
     /// Returns why the settings do not fit together, if that is so.
@@ -119,7 +120,7 @@ impl ExportConfig {
 
     pub(crate) fn decoder(&self, client: &Client) -> Option<Decoder> {
         let decoder = Decoder::for_query(&self.query, client, self.schemas.clone())?;
-        Some(if self.is_incremental && !self.is_impatient { decoder.following() } else { decoder })
+        Some(if self.is_incremental && !self.is_impatient() { decoder.following() } else { decoder })
     }
 
     pub(crate) fn filter(&self, client: &Client) -> RecordFilter {

@@ -166,7 +166,7 @@ impl Source {
         if let Some(decoder) = &mut self.decoder {
             schema = decoder.decode(&part.topic, part.partition, &mut record).await?;
             let may_wait = self.config.waits_for_schemas();
-            if may_wait && self.config.is_impatient {
+            if may_wait && self.config.is_impatient() {
                 if let Some(cause) = decoder.take_missing_schema() {
                     return Err(ExportError::Undecoded(format!("offset {}: {cause}", record.offset)));
                 }

@@ -97,4 +97,4 @@ def test_duckdb_reads_the_version_at_the_start_of_its_transaction(filled):
     connection.execute("begin; select 1")
     broker.run("produce", "sensors", "2")
     broker.await_rows(2)
-    assert connection.sql("select count(*) from tidemark.default.sensors").fetchone() == (1,)
+    assert connection.sql("select count(*) from tidemark.default.sensors").fetchall() == [(1,)]

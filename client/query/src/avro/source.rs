@@ -49,7 +49,10 @@ impl SchemaLocation {
 
 /// Finds the schemas for the records of any topic. Clones share what was found.
 #[derive(Debug, Clone)]
-pub struct SchemaSource(Arc<Kind>);
+pub struct SchemaSource {
+    kind: Arc<Kind>,
+    is_impatient: bool,
+}
 
 #[derive(Debug)]
 enum Kind {
@@ -61,7 +64,7 @@ enum Kind {
 impl SchemaSource {
     /// Asks a registry with Confluent's API.
     pub fn registry(endpoint: HttpEndpoint) -> Self {
-        Self(Arc::new(Kind::Registry(Arc::new(Schemas::new(Origin::Registry(Box::new(endpoint)))))))
+        Self::of(Kind::Registry(Arc::new(Schemas::new(Origin::Registry(Box::new(endpoint))))))
     }
 
     /// Reads a registry's topic. Each site has its own ids, so a `*` in `name` stands for what the `*` in `pattern` matches
@@ -73,11 +76,27 @@ impl SchemaSource {
         if name.contains('*') && pattern.matches('*').count() != 1 {
             return Err("a * in the topic of the schemas needs exactly one * in the topic that is read".to_owned());
         }
-        Ok(Self(Arc::new(Kind::Topic(client, name.to_owned(), pattern.to_owned(), Mutex::default()))))
+        Ok(Self::of(Kind::Topic(client, name.to_owned(), pattern.to_owned(), Mutex::default())))
+    }
+
+    fn of(kind: Kind) -> Self {
+        Self { kind: Arc::new(kind), is_impatient: false }
+    }
+
+    /// Returns a source for whose schemas an export never sleeps, because its caller has other work meanwhile.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn impatient(self) -> Self {
+        Self { is_impatient: true, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn is_impatient(&self) -> bool {
+        self.is_impatient
     }
 
     pub(crate) fn for_topic(&self, topic: &str) -> Arc<Schemas> {
-        let (client, name, pattern, last) = match &*self.0 {
+        let (client, name, pattern, last) = match &*self.kind {
             Kind::Registry(schemas) => return schemas.clone(),
             Kind::Topic(client, name, pattern, last) => (client, name, pattern, last),
         };

@@ -6,7 +6,7 @@ use tidemark_client::{
     MissCause, Missed, ReadError,
     wire::{health::Loss, payload::PayloadSettings},
 };
-use tidemark_query::Query;
+use tidemark_query::{Query, SchemaSource};
 use tidemark_table::{Export, ExportConfig, ExportError, Format, Part, TableRange, glance};
 use tokio::time::Instant;
 
@@ -33,11 +33,10 @@ impl Appender {
     ) -> Result<ExportConfig, Failure> {
         Ok(ExportConfig {
             query: Arc::new(Query::default()).for_settings(topics)?,
-            schemas: self.schemas.clone(),
+            schemas: self.schemas.clone().map(SchemaSource::impatient),
             format: Format::Parquet,
             is_incremental: true,
             passes_missed: true,
-            is_impatient: true,
             ..ExportConfig::default()
         })
     }
