@@ -33,7 +33,7 @@ pub(super) async fn page(probe: &Probe) -> String {
 
 fn add_health(Probe { state, .. }: &Probe, registry: &Registry) {
     // A dashboard can then tell a healthy broker from one that lacks the metric.
-    let always = [kind::MIRROR, kind::EDGE, kind::QUEUE, kind::DEAD_RECORDS, kind::ROUTE, kind::DEVICES];
+    let always = [kind::MIRROR, kind::EDGE, kind::QUEUE, kind::DEAD_RECORDS, kind::ROUTE, kind::TABLE, kind::DEVICES];
     let (losses, mut counts) = (state.open_losses(), BTreeMap::from(always.map(|kind| (kind.to_owned(), 0))));
     state.problems().into_iter().for_each(|problem| *counts.entry(problem.kind).or_default() += 1);
     counts.insert(kind::LOSS.to_owned(), losses.len() as i64);
