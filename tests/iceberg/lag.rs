@@ -55,8 +55,9 @@ fn retention_and_compaction_spare_new_records_for_the_next_commit() {
     for line in ["t old cold.t -c retention.ms=86400000".to_owned(), format!("keyed.t keyed {compacted}")] {
         cli(&broker, &format!("topic create {line}")).success();
     }
+    write(&broker, "first.t", &readings(0..1));
     create(&broker, &bucket, "--every 1h");
-    until("the table has its topics", || metadata(&bucket)["properties"]["tidemark.version"] == "2");
+    await_readings(&broker, &bucket, 0..1);
     let send = |topic: &str, n: i64| {
         let mut batch = BatchBuilder::new();
         batch.append_plain(1_000_000_000_000 + 1000 * n, Some(b"one"), Some(b"{}"));

@@ -145,7 +145,6 @@ fn a_topic_that_came_and_went_between_two_commits_is_a_loss_unless_it_was_empty(
     for line in ["topic create empty.t", "topic delete brief.t empty.t"] {
         cli(&broker, line).success();
     }
-    until("both are set aside", || cli(&broker, "topic list --deleted").out.contains("empty.t"));
     create(&broker, &bucket, "--every 1h");
     await_output(&broker, "cluster losses", "the last records of brief.t, because");
     // A new topic does not wait for the interval.

@@ -1,13 +1,13 @@
 //! Keeps the topics in the state of a table in line with those of the cluster.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use tidemark_client::{
     admin::OffsetSpec,
     wire::{health::Loss, topic_pattern, undo::UndoTopic},
 };
 use tidemark_operations::BROKER_TIMEOUT;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use super::{
@@ -19,6 +19,7 @@ use crate::{failure::Failure, time};
 
 /// The most topics that a loss names.
 const NAMES_MAX: usize = 5;
+const PENDING_PAUSE: Duration = Duration::from_millis(100);
 
 impl Appender {
     /// Makes this the table's writer. The topics that the table lacks begin with their oldest records.
@@ -98,14 +99,19 @@ impl Appender {
         Some(Loss::new(format!("table/{}/{}", table.id(), table.version), message))
     }
 
-    /// Returns what each broker has set aside of deleted topics, unless one does not answer.
+    /// Returns what each broker has set aside of deleted topics, unless one has not finished that in time.
     async fn set_aside(&self, names: Vec<String>) -> Option<Vec<UndoTopic>> {
         let ask = async {
-            let mut all = Vec::new();
-            for broker in self.admin.describe_cluster().await.ok()?.brokers {
-                all.extend(self.admin.describe_set_aside(broker.id, Some(names.clone())).await.ok()?.topics);
+            loop {
+                let mut all = Vec::new();
+                for broker in self.admin.describe_cluster().await.ok()?.brokers {
+                    all.extend(self.admin.describe_set_aside(broker.id, Some(names.clone())).await.ok()?.topics);
+                }
+                if all.iter().all(|topic| !topic.is_pending) {
+                    return Some(all);
+                }
+                sleep(PENDING_PAUSE).await;
             }
-            Some(all)
         };
         timeout(BROKER_TIMEOUT, ask).await.ok()?
     }
@@ -119,8 +125,7 @@ fn was_read(known: &Topic, answers: &[UndoTopic]) -> bool {
         let ranges = answers.iter().flat_map(|answer| &answer.ranges).filter(|range| range.partition == partition);
         ranges.map(|range| range.end).max().unwrap_or(0) == known.position(partition).offset
     };
-    answers.iter().all(|answer| !answer.is_pending && answer.lost_brokers.is_empty())
-        && (0..first.partitions.len() as i32).all(has_ended)
+    answers.iter().all(|answer| answer.lost_brokers.is_empty()) && (0..first.partitions.len() as i32).all(has_ended)
 }
 
 pub(super) fn partitions_of(sources: &Sources, spec: OffsetSpec) -> Vec<(&str, i32, OffsetSpec)> {
