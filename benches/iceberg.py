@@ -34,8 +34,9 @@ PLACE = ["_topic", "_kafka_partition", "_offset"]
 
 
 class Core:
-    def __init__(self, program: str, folder: Path, sites: int) -> None:
+    def __init__(self, program: str, folder: Path, sites: int, settings: list[str]) -> None:
         self.program = program
+        self.settings = [f"--set={setting}" for setting in settings]
         self.folder = folder
         self.topics = [f"site-{site}.sensors" for site in range(sites)]
         self.written = 0
@@ -45,6 +46,7 @@ class Core:
 
     def start(self) -> None:
         options = ["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data", f"{self.folder}/data", "--json"]
+        options += self.settings
         self.process = subprocess.Popen([self.program, "server", *options, "--log", "warn"], stdout=subprocess.PIPE)
         assert self.process.stdout
         banner = json.loads(self.process.stdout.readline())
@@ -202,11 +204,12 @@ def main() -> None:
     parser.add_argument("--sites", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=288, help="the commits of the day")
     parser.add_argument("--days", type=int, default=3, help="the days of the short history")
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the broker")
     parser.add_argument("--only", choices=["day", "history"])
     options = parser.parse_args()
     for part in ["day", "history"] if options.only is None else [options.only]:
         with tempfile.TemporaryDirectory() as folder:
-            core = Core(options.program, Path(folder), options.sites)
+            core = Core(options.program, Path(folder), options.sites, options.set)
             try:
                 if part == "day":
                     measure_day(core, options.rounds, readings=30)

@@ -94,7 +94,7 @@ def test_duckdb_reads_the_version_at_the_start_of_its_transaction(filled):
     create(broker, location)
     broker.await_rows(1)
     connection = duckdb_attached(broker)
-    connection.execute("begin; select 1")
+    connection.execute("begin; select 1").fetchall()
     broker.run("produce", "sensors", "2")
     broker.await_rows(2)
     assert connection.sql("select count(*) from tidemark.default.sensors").fetchall() == [(1,)]
