@@ -133,3 +133,23 @@ fn a_record_is_recognised_although_it_is_decoded_in_another_way_the_second_time(
     until("the table is up to date", || listed(&new)["lag"] == 0 && listed(&new)["rows"].as_i64() >= Some(3));
     assert_eq!(column(&rows(&bucket), "_offset"), serde_json::json!([0, 1, 2]));
 }
+
+#[test]
+fn other_records_with_the_offsets_and_timestamps_that_a_restore_has_lost_all_arrive() {
+    let (old, bucket) = (broker().start(), Bucket::file());
+    let send = |broker: &Broker, values: &[&str]| {
+        let records = values.iter().map(|value| (1_790_000_000_000, value));
+        topics::append(broker, [(0, topics::batch(Compression::None, records))]);
+    };
+    topics::create(&old, 1);
+    send(&old, &[r#"{"n":0}"#]);
+    create(&old, &bucket, "");
+    let backups = Backups::of(&old);
+    send(&old, &[r#"{"n":1}"#, r#"{"n":2,"more":1}"#, r#"{"n":3}"#]);
+    await_readings(&old, &bucket, 0..4);
+    let new = replaced(broker(), &backups, old);
+    // The log ends where it did, and only the last record is the same.
+    send(&new, &[r#"{"n":1,"more":1}"#, r#"{"n":2}"#, r#"{"n":3}"#]);
+    cli(&new, "backup confirm").success();
+    await_readings(&new, &bucket, [0, 1, 1, 2, 2, 3].into_iter());
+}

@@ -27,8 +27,8 @@ type Cells<'a, 'b> = &'a [(i32, Value<'b>)];
 
 struct Doubt {
     row: Box<[u8]>,
-    /// Whether its twin would be from an earlier topic with the same name.
-    is_of_new_topic: bool,
+    /// Whether its record is probably one that the table has, because an edge has sent it again.
+    is_resent: bool,
 }
 
 #[derive(Default)]
@@ -50,14 +50,14 @@ impl Doubts {
     }
 
     /// Returns the number of a row's doubt, counted from 1.
-    pub fn add(&mut self, row: &Row<'_>, encoded: &[u8], is_of_new_topic: bool) -> u32 {
+    pub fn add(&mut self, row: &Row<'_>, encoded: &[u8], is_resent: bool) -> u32 {
         let own = micros(&row.timestamp()).map_or(i64::MIN..=i64::MAX, |timestamp| timestamp..=timestamp);
         let known = self.timestamps.take().unwrap_or(own.clone());
         self.timestamps = Some(*own.start().min(known.start())..=*own.end().max(known.end()));
         self.is_found.push(false);
         self.bytes += DOUBT_BYTES + encoded.len();
         let key = [row.partition.into(), row.record.offset, self.is_found.len() as i64];
-        self.open.entry(row.topic.to_owned()).or_default().insert(key, Doubt { row: encoded.into(), is_of_new_topic });
+        self.open.entry(row.topic.to_owned()).or_default().insert(key, Doubt { row: encoded.into(), is_resent });
         self.is_found.len() as u32
     }
 
@@ -81,7 +81,7 @@ impl Doubts {
         let Some(open) = self.open.get_mut(&**topic) else { return };
         let is_twin = |_: &_, doubt: &mut Doubt| {
             let new = Vec::from_iter(take_row(schema, &mut &*doubt.row));
-            agree(stored, &new) && (!doubt.is_of_new_topic || have_same_fields(schema, stored, &new))
+            agree(stored, &new) && (doubt.is_resent || have_same_fields(schema, stored, &new))
         };
         for ([.., number], _) in open.extract_if([partition, offset, 0]..[partition, offset, i64::MAX], is_twin) {
             self.is_found[number as usize - 1] = true;
@@ -93,8 +93,8 @@ fn cell<'a, 'b>(cells: Cells<'a, 'b>, wanted: i32) -> Option<&'a Value<'b>> {
     cells.iter().find(|(id, _)| *id == wanted).map(|(_, cell)| cell)
 }
 
-/// Whether two rows have the same values in the columns that both have. Within one topic, that makes them rows of one record,
-/// because a new column, a new schema or another setting can change which cells a record has, and its time.
+/// Whether two rows have the same values in the columns that both have. A new column, a new schema or another setting can
+/// change which cells a record has, and its time.
 fn agree(stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
     stored.iter().filter(|(id, _)| *id != TIME_ID).all(|(id, own)| match (own, cell(new, *id)) {
         (_, None) => true,
@@ -103,7 +103,7 @@ fn agree(stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
     })
 }
 
-/// A topic that is filled again may have records that only add or drop a field.
+/// A producer may write a record that only adds or drops a field.
 fn have_same_fields(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
     let ids = |cells: Cells<'_, '_>| {
         BTreeSet::from_iter(cells.iter().map(|(id, _)| *id).filter(|id| !schema.is_further(*id)))

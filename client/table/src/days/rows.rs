@@ -35,8 +35,8 @@ pub struct DayRows {
     doubts: Doubts,
     /// The table may have the records of the current partition below this offset.
     doubt_end: i64,
-    /// Below this offset, it may have those of an earlier topic with the same name.
-    earlier_end: i64,
+    /// From this offset on, such a record is probably one that an edge has sent again.
+    resent_from: i64,
     last_record: Option<(i64, i64)>,
 }
 
@@ -53,10 +53,10 @@ impl DayRows {
         self.bytes + self.doubts.bytes() >= self.bytes_max || self.days.len() >= DAYS_MAX
     }
 
-    /// Begins the rows of a partition. The table may have those below `doubt_end` already, and below `earlier_end` it has
-    /// rows of an earlier topic with the same name.
-    pub fn begin_partition(&mut self, doubt_end: i64, earlier_end: i64) {
-        self.earlier_end = earlier_end;
+    /// Begins the rows of a partition. The table may have those below `doubt_end` already. From `resent_from` on, these count as
+    /// the same although they are decoded in another way.
+    pub fn begin_partition(&mut self, doubt_end: i64, resent_from: i64) {
+        self.resent_from = resent_from;
         self.doubt_end = doubt_end;
         self.last_record = None;
     }
@@ -88,7 +88,7 @@ impl DayRows {
         put_row(out, &self.schema, &self.ids, cells);
         if row.record.offset < self.doubt_end {
             let (mut number, encoded) = out[before..].split_at_mut(size_of::<u32>());
-            number.put_u32(self.doubts.add(row, encoded, row.record.offset < self.earlier_end));
+            number.put_u32(self.doubts.add(row, encoded, row.record.offset >= self.resent_from));
         }
         self.bytes += out.len() - before;
         self.last_record = Some((row.record.offset, row.record.timestamp_ms));

@@ -69,9 +69,12 @@ pub(super) async fn measure(tables: &Tables, table: &Running) {
     let offsets: i64 = behind.iter().map(|one| one.offsets).sum();
     let waited = behind.iter().map(|one| one.waited).max().unwrap_or_default();
     let most_urgent = behind.iter().filter_map(|one| danger(tables, &image, one)).max_by(|a, b| a.0.total_cmp(&b.0));
-    // A table can report the permanent deletion of a topic only if it knows of that topic.
+    // A table can report a deletion only if it knows of the topic, or while the cluster remembers that.
     let has_new_topic = sources.topics.iter().any(|(name, topic)| !positions.knows(name, topic.id));
-    if has_new_topic || most_urgent.as_ref().is_some_and(|(share, _)| *share >= HURRY_SHARE) {
+    let seen_ms = status.totals.as_ref().map_or(i64::MAX, |totals| totals.deletions_seen_ms);
+    let has_deletion =
+        image.undo().deleted.values().any(|one| one.at_ms > seen_ms && table.definition.reads(&one.topic.name));
+    if has_new_topic || has_deletion || most_urgent.as_ref().is_some_and(|(share, _)| *share >= HURRY_SHARE) {
         table.hurry.notify_one();
     }
     let is_late = waited >= (table.definition.interval * LATE_INTERVALS).max(LATE_MIN);

@@ -8,7 +8,7 @@ use tidemark_jobs::Next;
 use tidemark_query::SchemaSource;
 use tidemark_server::{
     auth::Principal,
-    metadata::{Image, Restore},
+    metadata::{Image, Restore, Table as Definition},
 };
 use tokio::time::Instant;
 
@@ -69,11 +69,7 @@ impl<'a> Writer<'a> {
         // A table whose store is away does not get this far, and so delays no other.
         let _turn = self.tables.turn.acquire().await;
         let image = self.tables.probe.state.image();
-        let deleted = image.undo().deleted.values().filter(|one| definition.reads(&one.topic.name));
-        let sources = Sources {
-            present: self.tables.probe.state.sources_of_table(&image, definition),
-            deleted: deleted.map(|one| (one.topic.name.clone(), one.topic.id, one.at_ms)).collect(),
-        };
+        let sources = sources(self.tables, &image, definition);
         admit(self.running, &image, table, appender, &sources).await?;
         table.check_hint().await?;
         let swept = self.sweeper.step(table).await;
@@ -95,6 +91,19 @@ impl<'a> Writer<'a> {
             }
             _ => Next::Now,
         })
+    }
+}
+
+fn sources(tables: &Tables, image: &Image, definition: &Definition) -> Sources {
+    let present = tables.probe.state.sources_of_table(image, definition);
+    let topics = || present.topics.keys().filter_map(|name| image.topic(name));
+    let restored = topics().filter(|topic| !topic.restored_ends.is_empty());
+    let deleted = image.undo().deleted.values().filter(|one| definition.reads(&one.topic.name));
+    Sources {
+        copies: topics().filter(|topic| topic.is_read_only()).map(|topic| topic.name.clone()).collect(),
+        restored: restored.map(|one| (one.name.clone(), (one.restored_epoch, one.restored_ends.clone()))).collect(),
+        deleted: deleted.map(|one| (one.topic.name.clone(), one.topic.id, one.at_ms)).collect(),
+        present,
     }
 }
 

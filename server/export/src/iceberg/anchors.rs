@@ -6,10 +6,22 @@
 use tidemark_client::{Bound, Client, Event, ReadError, TopicReader, TopicReaderConfig, admin::OffsetSpec};
 use tidemark_table::Part;
 
-use super::state::Place;
+use super::state::{Place, Topic};
 
 /// The table reads at most about this many times the offsets again that a log has lost.
 const SPREAD: i64 = 4;
+
+impl Topic {
+    /// A restore needs no anchors, because the cluster knows where its backup has ended.
+    pub fn return_to_backup(&mut self, epoch: i32, ends: &[i64]) {
+        self.restored_epoch = epoch;
+        for (partition, place) in &mut self.partitions {
+            place.offset = place.offset.min(ends.get(*partition as usize).copied().unwrap_or(0));
+            place.epoch = None;
+            place.anchors.retain(|(offset, _)| *offset < place.offset);
+        }
+    }
+}
 
 impl Place {
     /// Notes the last record that a step has read.

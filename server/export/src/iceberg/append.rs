@@ -1,6 +1,9 @@
 //! Adds the new records of all topics to a table, as many at a time as fit into memory.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tidemark_client::{
@@ -30,6 +33,10 @@ const UPLOADS_MAX: usize = 8;
 #[derive(Debug)]
 pub struct Sources {
     pub present: RouteSources,
+    /// Those of them that are copies, to which no producer writes.
+    pub copies: BTreeSet<String>,
+    /// Those that come from a backup: the epoch of their restore, and the ends of their partitions in the backup.
+    pub restored: BTreeMap<String, (i32, Vec<i64>)>,
     /// The deleted ones that the cluster still knows, with their ids and the times of their deletion.
     pub deleted: Vec<(String, Uuid, i64)>,
 }
@@ -114,7 +121,7 @@ impl Appender {
         let mut is_complete = true;
         for unread in parts {
             let place = (unread.part.topic.clone(), unread.part.partition);
-            match self.read(table, &mut draft, unread, &sources.present.topics[&place.0].payload).await {
+            match self.read(table, &mut draft, unread, sources).await {
                 Ok(has_ended) => {
                     self.failed.remove(&place);
                     is_complete &= has_ended;

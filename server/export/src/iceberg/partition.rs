@@ -63,7 +63,7 @@ impl Appender {
         table: &Table,
         draft: &mut Draft,
         Unread { mut part, epoch, is_checked }: Unread,
-        payload: &PayloadSettings,
+        sources: &Sources,
     ) -> Result<bool, Failure> {
         let topic = draft.state.positions.topic(&part.topic);
         if !is_checked {
@@ -74,6 +74,7 @@ impl Appender {
         if part.offsets() == 0 {
             return Ok(true);
         }
+        let payload = &*sources.present.topics[&part.topic].payload;
         let key = (part.topic.clone(), part.partition);
         let patience = (table.terms.interval * SCHEMA_INTERVALS).clamp(SCHEMA_WAIT_MIN, SCHEMA_WAIT_MAX);
         let has_given_up = self.awaiting_schema.get(&key).is_some_and(|since| since.elapsed() >= patience);
@@ -87,7 +88,8 @@ impl Appender {
         }
         let place = topic.partitions.entry(part.partition).or_default();
         let rows_end = place.rows_end;
-        draft.rows.begin_partition(rows_end, place.earlier_end);
+        let resent_from = if sources.copies.contains(&part.topic) { place.earlier_end } else { i64::MAX };
+        draft.rows.begin_partition(rows_end, resent_from);
         let filled = export.fill(&mut draft.rows).await;
         draft.rows.last_record().into_iter().for_each(|(offset, timestamp_ms)| place.note_row(offset, timestamp_ms));
         if export.report.missed.iter().any(|missed| missed.cause == MissCause::Truncated) {

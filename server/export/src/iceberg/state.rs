@@ -38,6 +38,8 @@ pub struct Positions(pub(super) Arc<BTreeMap<String, Topic>>);
 pub(super) struct Topic {
     pub id: Uuid,
     pub partitions: BTreeMap<i32, Place>,
+    /// The epoch of the last restore that the positions allow for, or 0.
+    pub restored_epoch: i32,
     /// The URL of its Sparkplug births.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub births: Option<String>,

@@ -36,6 +36,8 @@ pub struct Totals {
     /// The fields that have a column.
     pub fields: usize,
     pub misfits: u64,
+    /// The deletions of topics up to this time are accounted for.
+    pub deletions_seen_ms: i64,
     pub undecoded: u64,
     pub undecoded_example: String,
     /// The time of the newest snapshot.
@@ -191,6 +193,7 @@ impl Table {
             bytes: total("total-files-size"),
             fields: self.state.schema.fields(),
             misfits: self.state.misfits,
+            deletions_seen_ms: self.state.deletions_seen_ms,
             undecoded: self.state.undecoded,
             undecoded_example: self.state.undecoded_example.clone(),
             updated_ms: current.map(|current| current.timestamp_ms),

@@ -38,13 +38,15 @@ impl Appender {
         for (name, partition, listed) in self.client.admin().list_offsets(&new).await {
             let topic = state.positions.topic(&name);
             topic.id = sources.present.topics[&name].id;
+            topic.restored_epoch = sources.restored.get(&name).map_or(0, |(epoch, _)| *epoch);
             topic.partitions.entry(partition).or_default().offset =
                 listed.ok().and_then(|listed| listed.offset).unwrap_or(0);
         }
         table.commit(state, Change::default()).await
     }
 
-    /// Notes the topics that are new, deleted, or created again. Returns a loss if a deleted one may have had unread records.
+    /// Notes the topics that are new, deleted, created again or restored.
+    /// Returns a loss if a deleted one may have had unread records.
     pub(super) async fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
         let mut deleted = Vec::new();
         for (name, known) in table.state.positions.0.iter() {
@@ -78,6 +80,11 @@ impl Appender {
                         };
                     }
                 }
+            }
+        }
+        for (name, (epoch, ends)) in &sources.restored {
+            if state.positions.0.get(name).is_some_and(|known| known.restored_epoch != *epoch) {
+                state.positions.topic(name).return_to_backup(*epoch, ends);
             }
         }
         if !deleted.is_empty() {
