@@ -98,7 +98,7 @@ fn sources(tables: &Tables, image: &Image, definition: &Definition) -> Sources {
     let present = tables.probe.state.sources_of_table(image, definition);
     let topics = || present.topics.keys().filter_map(|name| image.topic(name));
     let restored = topics().filter(|topic| !topic.restored_ends.is_empty());
-    let deleted = image.undo().deleted.values().filter(|one| definition.reads(&one.topic.name));
+    let deleted = definition.deleted_topics(image);
     Sources {
         copies: topics().filter(|topic| topic.is_read_only()).map(|topic| topic.name.clone()).collect(),
         restored: restored.map(|one| (one.name.clone(), (one.restored_epoch, one.restored_ends.clone()))).collect(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemark_wire::{own_topics::is_state, topic_pattern};
 use uuid::Uuid;
 
-use super::{FieldReader, FieldWriter};
+use super::{FieldReader, FieldWriter, Image, undo::DeletedTopic};
 
 /// A table that is this far behind has long been reported.
 const GRACE_INTERVALS: u32 = 6;
@@ -40,6 +40,11 @@ impl Table {
     /// Whether it takes the records of a topic.
     pub fn reads(&self, topic: &str) -> bool {
         topic_pattern::matches(&self.source, topic) && !is_state(topic)
+    }
+
+    /// Returns its deleted topics that the cluster still remembers.
+    pub fn deleted_topics<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = &'a DeletedTopic> {
+        image.undo().deleted.values().filter(|one| self.reads(&one.topic.name))
     }
 
     /// Returns for how long retention and compaction spare the new records of its topics, whatever their timestamps are.
