@@ -11,6 +11,12 @@ use crate::{
     operations::setup::{Backups, replaced},
 };
 
+/// Writes records with one fixed timestamp to the topic `t`.
+fn send(broker: &Broker, values: &[&str]) {
+    let records = values.iter().map(|value| (1_790_000_000_000, value));
+    topics::append(broker, [(0, topics::batch(Compression::None, records))]);
+}
+
 #[test]
 fn a_restored_core_skips_what_its_edge_sends_again_and_takes_new_records_at_old_offsets() {
     let (options, bucket) = (core(""), Bucket::file());
@@ -94,22 +100,16 @@ fn the_next_controller_continues_the_table() {
 #[test]
 fn a_topic_that_is_filled_again_adds_only_the_records_that_differ() {
     let (broker, bucket) = (broker().start(), Bucket::file());
-    let fill = |values: [&str; 5]| {
-        topics::append(
-            &broker,
-            [(0, topics::batch(Compression::None, values.map(|value| (1_790_000_000_000, value))))],
-        );
-    };
     topics::create(&broker, 1);
     let (odd, not_a_number) = (r#"{"n":3,"s":{"a":1},"s":2}"#, r#"{"n":4,"v":"NaN"}"#);
-    fill([r#"{"n":0,"v":1}"#, r#"{"n":1,"v":1}"#, r#"{"n":2,"v":1}"#, odd, not_a_number]);
+    send(&broker, &[r#"{"n":0,"v":1}"#, r#"{"n":1,"v":1}"#, r#"{"n":2,"v":1}"#, odd, not_a_number]);
     create(&broker, &bucket, "");
     await_readings(&broker, &bucket, 0..5);
     // The field gets a further column, which the first rows lack.
     topics::write(&broker, 0, &[r#"{"n":5,"v":"off"}"#]);
     await_readings(&broker, &bucket, 0..6);
     topics::recreate(&broker, 1);
-    fill([r#"{"n":0,"v":1}"#, r#"{"n":1,"v":2}"#, r#"{"n":2,"v":1,"more":1}"#, odd, not_a_number]);
+    send(&broker, &[r#"{"n":0,"v":1}"#, r#"{"n":1,"v":2}"#, r#"{"n":2,"v":1,"more":1}"#, odd, not_a_number]);
     await_readings(&broker, &bucket, (0..2).chain(1..3).chain(2..6));
 }
 
@@ -137,10 +137,6 @@ fn a_record_is_recognised_although_it_is_decoded_in_another_way_the_second_time(
 #[test]
 fn other_records_with_the_offsets_and_timestamps_that_a_restore_has_lost_all_arrive() {
     let (old, bucket) = (broker().start(), Bucket::file());
-    let send = |broker: &Broker, values: &[&str]| {
-        let records = values.iter().map(|value| (1_790_000_000_000, value));
-        topics::append(broker, [(0, topics::batch(Compression::None, records))]);
-    };
     topics::create(&old, 1);
     send(&old, &[r#"{"n":0}"#]);
     create(&old, &bucket, "");
@@ -152,4 +148,46 @@ fn other_records_with_the_offsets_and_timestamps_that_a_restore_has_lost_all_arr
     send(&new, &[r#"{"n":1,"more":1}"#, r#"{"n":2}"#, r#"{"n":3}"#]);
     cli(&new, "backup confirm").success();
     await_readings(&new, &bucket, [0, 1, 1, 2, 2, 3].into_iter());
+}
+
+#[test]
+fn an_older_image_gets_other_records_up_to_the_old_end_and_with_the_old_timestamps() {
+    let (broker, bucket) = (broker().start(), Bucket::file());
+    topics::create(&broker, 1);
+    send(&broker, &[r#"{"n":0}"#]);
+    create(&broker, &bucket, "");
+    let (image, mut broker) = Image::of(broker);
+    send(&broker, &[r#"{"n":1}"#]);
+    await_readings(&broker, &bucket, 0..2);
+    broker.kill();
+    let [folder, away] = ["metadata", "away"].map(|name| bucket.path().unwrap().join(name));
+    std::fs::rename(&folder, &away).unwrap();
+    let broker = image.roll_back(broker);
+    send(&broker, &[r#"{"n":2}"#]);
+    std::fs::rename(away, folder).unwrap();
+    await_readings(&broker, &bucket, 0..3);
+}
+
+#[test]
+fn a_copy_gets_a_record_with_another_field_after_both_sides_have_gone_back() {
+    let (options, bucket) = (core(""), Bucket::file());
+    let old = options.clone().start();
+    let edge = join(&old, "plant", "");
+    topics::create(&edge, 1);
+    send(&edge, &[r#"{"n":0}"#]);
+    create(&old, &bucket, "");
+    await_readings(&old, &bucket, 0..1);
+    let backups = Backups::of(&old);
+    let (image, mut edge) = Image::of(edge);
+    send(&edge, &[r#"{"n":1}"#, r#"{"n":2,"e":{}}"#]);
+    await_readings(&old, &bucket, 0..3);
+    send(&edge, &[r#"{"n":3,"e":{"a":1}}"#]);
+    await_readings(&old, &bucket, 0..4);
+    edge.kill();
+    let new = replaced(options, &backups, old);
+    let edge = image.roll_back(edge);
+    send(&edge, &[r#"{"n":1,"more":1}"#, r#"{"n":2,"e":{}}"#, r#"{"n":3,"e":{"a":1}}"#]);
+    await_output(&new, "consume plant.t", r#""n":3"#);
+    cli(&new, "backup confirm").success();
+    await_readings(&new, &bucket, [0, 1, 1, 2, 3].into_iter());
 }

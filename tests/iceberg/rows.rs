@@ -151,3 +151,14 @@ fn a_topic_that_came_and_went_between_two_commits_is_a_loss_unless_it_was_empty(
     write(&broker, "new.t", &readings(1..2));
     await_readings(&broker, &bucket, 1..2);
 }
+
+#[test]
+fn a_deletion_is_reported_ahead_of_the_interval_although_nothing_is_set_aside() {
+    let (broker, bucket) = (broker().set("tidemark.undo.ms", "0").start(), Bucket::file());
+    write(&broker, "t", &readings(0..1));
+    create(&broker, &bucket, "--every 1h");
+    await_readings(&broker, &bucket, 0..1);
+    write(&broker, "t", &readings(1..2));
+    cli(&broker, "topic delete t").success();
+    await_output(&broker, "cluster losses", "the last records of t, because");
+}

@@ -81,7 +81,7 @@ impl Doubts {
         let Some(open) = self.open.get_mut(&**topic) else { return };
         let is_twin = |_: &_, doubt: &mut Doubt| {
             let new = Vec::from_iter(take_row(schema, &mut &*doubt.row));
-            agree(stored, &new) && (doubt.is_resent || have_same_fields(schema, stored, &new))
+            agree(stored, &new) && have_same_fields(schema, stored, &new, doubt.is_resent)
         };
         for ([.., number], _) in open.extract_if([partition, offset, 0]..[partition, offset, i64::MAX], is_twin) {
             self.is_found[number as usize - 1] = true;
@@ -103,10 +103,12 @@ fn agree(stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
     })
 }
 
-/// A producer may write a record that only adds or drops a field.
-fn have_same_fields(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>) -> bool {
+/// A producer may write a record that only adds or drops a field. A resent record may have other cells for two reasons: it was
+/// not decoded whole both times, or it has an empty object whose fields have got columns since.
+fn have_same_fields(schema: &DaySchema, stored: Cells<'_, '_>, new: Cells<'_, '_>, is_resent: bool) -> bool {
     let ids = |cells: Cells<'_, '_>| {
-        BTreeSet::from_iter(cells.iter().map(|(id, _)| *id).filter(|id| !schema.is_further(*id)))
+        let counted = cells.iter().filter(|(_, cell)| !(is_resent && *cell == Value::Text("{}".into())));
+        BTreeSet::from_iter(counted.map(|(id, _)| *id).filter(|id| !schema.is_further(*id)))
     };
-    ids(stored) == ids(new)
+    ids(stored) == ids(new) || is_resent && stored.iter().chain(new).any(|(id, _)| schema.has_whole_value(*id))
 }

@@ -37,7 +37,7 @@ pub struct DayRows {
     doubt_end: i64,
     /// From this offset on, such a record is probably one that an edge has sent again.
     resent_from: i64,
-    last_record: Option<(i64, i64)>,
+    last_offset: Option<i64>,
 }
 
 impl DayRows {
@@ -58,12 +58,12 @@ impl DayRows {
     pub fn begin_partition(&mut self, doubt_end: i64, resent_from: i64) {
         self.resent_from = resent_from;
         self.doubt_end = doubt_end;
-        self.last_record = None;
+        self.last_offset = None;
     }
 
-    /// Returns the offset and the timestamp of the last record of that partition.
-    pub fn last_record(&self) -> Option<(i64, i64)> {
-        self.last_record
+    /// Returns the offset of the last row of that partition.
+    pub fn last_offset(&self) -> Option<i64> {
+        self.last_offset
     }
 
     /// Returns the timestamps, in microseconds, of the rows that the table may have already.
@@ -91,7 +91,7 @@ impl DayRows {
             number.put_u32(self.doubts.add(row, encoded, row.record.offset >= self.resent_from));
         }
         self.bytes += out.len() - before;
-        self.last_record = Some((row.record.offset, row.record.timestamp_ms));
+        self.last_offset = Some(row.record.offset);
     }
 
     /// Turns the rows of the next day into a file.

@@ -115,6 +115,11 @@ impl DaySchema {
         self.columns.get(usize::try_from(id).ok()?.checked_sub(1)?)
     }
 
+    /// Whether a column has a record's whole value, and not one of its fields.
+    pub(super) fn has_whole_value(&self, id: i32) -> bool {
+        id == RAW_ID || self.column(id).is_some_and(|column| column.origin == "_value")
+    }
+
     /// Whether a column repeats the values of a field in another type.
     pub(super) fn is_further(&self, id: i32) -> bool {
         self.column(id).is_some_and(|column| self.shape.further.iter().any(|further| further.name == column.origin))

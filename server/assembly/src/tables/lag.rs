@@ -72,7 +72,8 @@ pub(super) async fn measure(tables: &Tables, table: &Running) {
     // A table can report a deletion only if it knows of the topic, or while the cluster remembers that.
     let has_new_topic = sources.topics.iter().any(|(name, topic)| !positions.knows(name, topic.id));
     let seen_ms = status.totals.as_ref().map_or(i64::MAX, |totals| totals.deletions_seen_ms);
-    let has_deletion = table.definition.deleted_topics(&image).any(|one| one.at_ms > seen_ms);
+    let has_deletion = table.definition.deleted_topics(&image).any(|one| one.at_ms > seen_ms)
+        || positions.has_gone_topic(&table.definition.source, &sources);
     if has_new_topic || has_deletion || most_urgent.as_ref().is_some_and(|(share, _)| *share >= HURRY_SHARE) {
         table.hurry.notify_one();
     }

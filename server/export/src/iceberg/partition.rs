@@ -91,7 +91,9 @@ impl Appender {
         let resent_from = if sources.copies.contains(&part.topic) { place.earlier_end } else { i64::MAX };
         draft.rows.begin_partition(rows_end, resent_from);
         let filled = export.fill(&mut draft.rows).await;
-        draft.rows.last_record().into_iter().for_each(|(offset, timestamp_ms)| place.note_row(offset, timestamp_ms));
+        if let Some(offset) = draft.rows.last_offset() {
+            place.note_row(&self.client, &part, offset).await;
+        }
         if export.report.missed.iter().any(|missed| missed.cause == MissCause::Truncated) {
             self.checked.remove(&key);
         }

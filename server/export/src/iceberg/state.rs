@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
-use tidemark_client::Position;
+use tidemark_client::{
+    Position,
+    wire::{route_sources::RouteSources, topic_pattern},
+};
 use tidemark_table::days::DaySchema;
 use uuid::Uuid;
 
@@ -59,8 +62,8 @@ pub(super) struct Place {
     pub earlier_end: i64,
     /// The number of offsets that were lost before they were read.
     pub missed: i64,
-    /// The offsets and the timestamps of some records that the table has, oldest first. See `anchors.rs`.
-    pub anchors: Vec<(i64, i64)>,
+    /// The offsets and the checksums of some records that the table has, oldest first. See `anchors.rs`.
+    pub anchors: Vec<(i64, u32)>,
 }
 
 /// A snapshot from which on the sweep keeps files.
@@ -91,6 +94,23 @@ impl Positions {
     /// Whether the table knows of the topic with this id.
     pub fn knows(&self, topic: &str, id: Uuid) -> bool {
         self.0.get(topic).is_some_and(|topic| topic.id == id)
+    }
+
+    /// Whether a topic of the pattern has gone, and the table has not noted that yet.
+    pub fn has_gone_topic(&self, pattern: &str, present: &RouteSources) -> bool {
+        self.gone(pattern, present).next().is_some()
+    }
+
+    pub(super) fn gone<'a>(
+        &'a self,
+        pattern: &'a str,
+        present: &'a RouteSources,
+    ) -> impl Iterator<Item = (&'a String, &'a Topic)> {
+        self.0.iter().filter(|(name, known)| {
+            let is_there = present.topics.get(*name).is_some_and(|topic| topic.id == known.id);
+            let is_wanted = topic_pattern::matches(pattern, name) && !present.forbidden.contains_key(*name);
+            is_wanted && !is_there && !known.is_deleted
+        })
     }
 
     /// Whether the table has read a topic with this name.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tidemark_client::{
     admin::OffsetSpec,
-    wire::{health::Loss, topic_pattern, undo::UndoTopic},
+    wire::{health::Loss, undo::UndoTopic},
 };
 use tidemark_operations::BROKER_TIMEOUT;
 use tokio::time::{sleep, timeout};
@@ -49,14 +49,9 @@ impl Appender {
     /// Returns a loss if a deleted one may have had unread records.
     pub(super) async fn follow_topics(&self, table: &Table, state: &mut State, sources: &Sources) -> Option<Loss> {
         let mut deleted = Vec::new();
-        for (name, known) in table.state.positions.0.iter() {
-            let is_there = sources.present.topics.get(name).is_some_and(|topic| topic.id == known.id);
-            let is_wanted =
-                topic_pattern::matches(&self.pattern, name) && !sources.present.forbidden.contains_key(name);
-            if is_wanted && !is_there && !known.is_deleted {
-                state.positions.topic(name).is_deleted = true;
-                deleted.push((name.as_str(), known.clone()));
-            }
+        for (name, known) in table.state.positions.gone(&self.pattern, &sources.present) {
+            state.positions.topic(name).is_deleted = true;
+            deleted.push((name.as_str(), known.clone()));
         }
         // A topic may have come and gone between two steps.
         for (name, id, at_ms) in sources.deleted.iter().filter(|(.., at_ms)| *at_ms > table.state.deletions_seen_ms) {
