@@ -16,6 +16,7 @@ const DEPTH_MAX: usize = 128;
 const DECIMAL_BITS_MAX: u64 = 4096;
 
 const UNFIT: &str = "the data does not fit its schema";
+const TOO_LARGE: &str = "the data is nested over 128 levels deep, or has over 16 MiB as JSON";
 const OUT_OF_RANGE: &str = "a time or a decimal is out of range";
 
 /// Converts one datum of the type at `root`.
@@ -54,7 +55,7 @@ impl<'a> Datum<'a> {
 
     fn convert(&mut self, node: usize, depth: usize) -> Result<(), &'static str> {
         if depth > DEPTH_MAX || self.out.len() > JSON_BYTES_MAX {
-            return Err("the data is nested over 128 levels deep, or has over 16 MiB as JSON");
+            return Err(TOO_LARGE);
         }
         let double = |number: f64| if number.is_finite() { Value::Double(number) } else { text(&number) };
         let value = match &self.nodes[node] {
@@ -109,14 +110,30 @@ impl<'a> Datum<'a> {
             if count < 0 {
                 self.long()?;
             }
-            for _ in 0..count.unsigned_abs() {
-                let (key, start) = (has_keys.then(|| self.string()).transpose()?, self.out.len() as u32);
+            for remaining in (0..count.unsigned_abs()).rev() {
+                let (unread, start) = (self.rest.len(), self.out.len());
+                let key = has_keys.then(|| self.string()).transpose()?;
                 self.member(key, items, depth)?;
-                members.extend(key.map(|key| (key, start, self.out.len() as u32 - 1)));
+                members.extend(key.map(|key| (key, start as u32, self.out.len() as u32 - 1)));
+                // An item that needs no input, such as a null, is the same every time.
+                if self.rest.len() == unread {
+                    self.repeat(start, remaining)?;
+                    break;
+                }
             }
         }
         self.close(b']');
         Ok(members)
+    }
+
+    /// Repeats the output from `start` on, or refuses at once if the copies would not fit.
+    fn repeat(&mut self, start: usize, times: u64) -> Result<(), &'static str> {
+        let item = &self.out[start..];
+        let room = JSON_BYTES_MAX.saturating_sub(start) / item.len();
+        let times = usize::try_from(times).ok().filter(|times| *times <= room).ok_or(TOO_LARGE)?;
+        let copies = item.repeat(times);
+        self.out.extend_from_slice(&copies);
+        Ok(())
     }
 
     /// Writes a map with sorted keys. The last value of a key counts.
@@ -184,6 +201,7 @@ fn decimal(bytes: &[u8], scale: i64) -> Option<Value<'static>> {
 
 #[cfg(test)]
 mod tests {
+    use super::{Datum, Node, TOO_LARGE};
     use crate::avro::AvroSchema;
 
     fn convert(schema: &str, data: &[u8]) -> Result<String, String> {
@@ -196,6 +214,8 @@ mod tests {
         for (schema, data, json) in [
             (r#"{"type":"array","items":"int"}"#, &[3, 4, 2, 1, 2, 6, 0][..], "[1,-1,3]"),
             (r#"{"type":"map","values":"int"}"#, &[6, 2, b'b', 2, 2, b'a', 4, 2, b'b', 6, 0], r#"{"a":2,"b":3}"#),
+            (r#"{"type":"array","items":"null"}"#, &[6, 3, 0, 2, 0], "[null,null,null,null,null,null]"),
+            (r#"{"type":"map","values":"null"}"#, &[4, 0, 2, b'a', 0], r#"{"":null,"a":null}"#),
             (r#"{"type":"map","values":"int"}"#, &[0], "{}"),
             (r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":3}"#, &[2, 0xfb], "-0.005"),
             (r#"{"type":"bytes","logicalType":"big-decimal"}"#, &[6, 2, 7, 3], "700"),
@@ -217,5 +237,13 @@ mod tests {
                 .contains("16 MiB")
         );
         assert!(convert(r#"["null","Missing"]"#, &[0]).unwrap_err().contains("Missing is not defined"));
+    }
+
+    #[test]
+    fn a_count_that_cannot_fit_is_refused_before_its_items_are_written() {
+        let (nodes, data) = ([Node::Array(1), Node::Null], [0xff, 0xff, 0xff, 0xff, 0x0f, 0x06, 0x00]);
+        let mut datum = Datum { nodes: &nodes, rest: &data, out: Vec::new() };
+        assert_eq!(datum.convert(0, 0), Err(TOO_LARGE));
+        assert_eq!(datum.out, b"[null,");
     }
 }
