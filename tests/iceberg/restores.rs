@@ -1,6 +1,9 @@
 //! A table has each record once, although a log returns to an earlier state.
 
-use harness::topics;
+use harness::{
+    topics,
+    transactions::{UNVERIFIED, end, produce, within},
+};
 use tidemark_record::Compression;
 
 use super::setup::*;
@@ -150,21 +153,59 @@ fn other_records_with_the_offsets_and_timestamps_that_a_restore_has_lost_all_arr
     await_readings(&new, &bucket, [0, 1, 1, 2, 2, 3].into_iter());
 }
 
-#[test]
-fn an_older_image_gets_other_records_up_to_the_old_end_and_with_the_old_timestamps() {
-    let (broker, bucket) = (broker().start(), Bucket::file());
+/// Writes the reading `n` in a transaction, so that it and a marker take two offsets.
+fn transact(broker: &Broker, n: i64, commits: bool) {
+    let mut connection = broker.connect();
+    assert_eq!(produce(&mut connection, "t", within(n, 0, &format!(r#"{{"n":{n}}}"#))).0, 0);
+    assert_eq!(end(&mut connection, "t", (n, 0), commits, 0), 0);
+}
+
+/// The image has the reading 0, and loses what `lost` writes. The table does not see the log before `other` has written to it.
+fn rewrite_from_image(lost: impl Fn(&Broker, &Bucket), other: impl Fn(&Broker)) -> (Broker, Bucket) {
+    let (broker, bucket) = (broker().set(UNVERIFIED.0, UNVERIFIED.1).start(), Bucket::file());
     topics::create(&broker, 1);
     send(&broker, &[r#"{"n":0}"#]);
     create(&broker, &bucket, "");
     let (image, mut broker) = Image::of(broker);
-    send(&broker, &[r#"{"n":1}"#]);
-    await_readings(&broker, &bucket, 0..2);
+    lost(&broker, &bucket);
     broker.kill();
     let [folder, away] = ["metadata", "away"].map(|name| bucket.path().unwrap().join(name));
     std::fs::rename(&folder, &away).unwrap();
     let broker = image.roll_back(broker);
-    send(&broker, &[r#"{"n":2}"#]);
+    other(&broker);
     std::fs::rename(away, folder).unwrap();
+    (broker, bucket)
+}
+
+#[test]
+fn an_older_image_gets_other_records_up_to_the_old_end_and_with_the_old_timestamps() {
+    let lost = |broker: &Broker, bucket: &Bucket| {
+        send(broker, &[r#"{"n":1}"#]);
+        await_readings(broker, bucket, 0..2);
+    };
+    let (broker, bucket) = rewrite_from_image(lost, |broker| send(broker, &[r#"{"n":2}"#]));
+    await_readings(&broker, &bucket, 0..3);
+}
+
+#[test]
+fn an_older_image_gets_a_marker_where_the_last_row_was() {
+    let lost = |broker: &Broker, bucket: &Bucket| {
+        send(broker, &[r#"{"n":1}"#, r#"{"n":2}"#]);
+        await_readings(broker, bucket, 0..3);
+    };
+    let (broker, bucket) = rewrite_from_image(lost, |broker| transact(broker, 3, true));
+    await_readings(&broker, &bucket, 0..4);
+}
+
+#[test]
+fn an_older_image_gets_records_where_an_aborted_transaction_was() {
+    let lost = |broker: &Broker, bucket: &Bucket| {
+        await_readings(broker, bucket, 0..1);
+        let before = metadata(bucket);
+        transact(broker, 7, false);
+        until("the table passes the transaction", || metadata(bucket) != before);
+    };
+    let (broker, bucket) = rewrite_from_image(lost, |broker| send(broker, &[r#"{"n":1}"#, r#"{"n":2}"#]));
     await_readings(&broker, &bucket, 0..3);
 }
 

@@ -3,8 +3,10 @@
 //! Leader epochs cannot tell that, because two starts from one disk image use the same epoch for different records. The state
 //! therefore has the offsets and checksums of a few records, at growing distances from the end.
 
+use std::ops::Range;
+
 use tidemark_client::{
-    Bound, Client, Cursor, Event, Position, ReadError, TopicReader, TopicReaderConfig, admin::OffsetSpec,
+    Bound, Client, Cursor, Event, Isolation, Position, ReadError, TopicReader, TopicReaderConfig, admin::OffsetSpec,
 };
 use tidemark_record::batch::extend_checksum;
 use tidemark_table::Part;
@@ -30,7 +32,7 @@ impl Place {
     /// Notes the last record that a step has read. It gets no anchor if it cannot be read again.
     pub async fn note_row(&mut self, client: &Client, part: &Part, offset: i64) {
         self.rows_end = self.rows_end.max(offset + 1);
-        if let Ok(Some(checksum)) = checksum_at(client, part, offset).await {
+        if let Ok(Some(checksum)) = first_checksum(client, part, offset..offset + 1).await {
             self.add_anchor(offset, checksum);
         }
     }
@@ -46,50 +48,69 @@ impl Place {
         }
     }
 
-    /// Moves the position back behind the newest anchor that the log has, unless that is the last one.
-    pub async fn check(&mut self, client: &Client, part: &Part) -> Result<(), ReadError> {
-        let mut kept = self.anchors.len();
-        while kept > 0 && !has(client, part, self.anchors[kept - 1]).await? {
-            kept -= 1;
-        }
-        if kept == self.anchors.len() && self.offset <= part.end {
+    /// Moves the position back if the log differs from what the table has read. `restored_end` is the end of the partition in
+    /// the backup from which it comes, or 0.
+    pub async fn check(&mut self, client: &Client, part: &Part, restored_end: i64) -> Result<(), ReadError> {
+        if self.offset == 0 {
             return Ok(());
         }
-        let earliest = client.list_offset(&part.topic, part.partition, OffsetSpec::Earliest).await?.offset;
-        self.anchors.truncate(kept);
-        let after_anchor = self.anchors.last().map(|(offset, _)| offset + 1);
-        self.offset = after_anchor.max(earliest).unwrap_or(0).min(self.offset);
-        self.epoch = None;
+        let earliest = client.list_offset(&part.topic, part.partition, OffsetSpec::Earliest).await?.offset.unwrap_or(0);
+        let mut kept = self.anchors.len();
+        while kept > 0 && !has(client, part, earliest, self.anchors[kept - 1]).await? {
+            kept -= 1;
+        }
+        let after_anchor = self.anchors[..kept].last().map_or(0, |(offset, _)| offset + 1).max(earliest);
+        // Behind the last row, the table has passed only markers and aborted records.
+        let passed = after_anchor.max(restored_end)..self.offset;
+        if kept < self.anchors.len() || self.offset > part.end || first_checksum(client, part, passed).await?.is_some()
+        {
+            self.anchors.truncate(kept);
+            self.offset = self.offset.min(after_anchor);
+            self.epoch = None;
+        }
         Ok(())
     }
 }
 
-/// A record that retention or compaction has removed counts as present.
-async fn has(client: &Client, part: &Part, (offset, checksum): (i64, u32)) -> Result<bool, ReadError> {
-    if offset >= part.end {
-        return Ok(false);
-    }
-    match checksum_at(client, part, offset).await {
-        // The table has read a record here, so this is another batch.
-        Err(ReadError::Damaged { .. }) => Ok(false),
-        found => Ok(found?.is_none_or(|found| found == checksum)),
-    }
+/// A record below the start of the log counts as present, because nothing before it can be read again. One that compaction
+/// has removed does not, because it cannot vouch for those before it.
+async fn has(client: &Client, part: &Part, earliest: i64, (offset, checksum): (i64, u32)) -> Result<bool, ReadError> {
+    Ok(offset < earliest
+        || offset < part.end && first_checksum(client, part, offset..offset + 1).await? == Some(checksum))
 }
 
-/// It covers the record as it is stored, which no setting and no schema changes.
-async fn checksum_at(client: &Client, part: &Part, offset: i64) -> Result<Option<u32>, ReadError> {
-    let [from, to] = [offset, offset + 1].map(|offset| {
+/// Returns the checksum of the first committed record in a range, unless its batch is damaged. It covers the record as it is
+/// stored, which no setting and no schema changes.
+async fn first_checksum(client: &Client, part: &Part, offsets: Range<i64>) -> Result<Option<u32>, ReadError> {
+    if offsets.is_empty() {
+        return Ok(None);
+    }
+    let [from, to] = [offsets.start, offsets.end].map(|offset| {
         let position = Position { topic_id: part.start.topic_id, ..Position::at(offset) };
         Bound::Cursor(Cursor::from_iter([(part.partition, position)]))
     });
-    let partitions = Some(vec![part.partition]);
-    let config = TopicReaderConfig { partitions, from, to, fetch_bytes: 1, reads_ahead: false, ..Default::default() };
-    let Some(Event::Record(_, record)) = TopicReader::open(client.clone(), &part.topic, config).await?.next().await?
-    else {
-        return Ok(None);
+    let config = TopicReaderConfig {
+        partitions: Some(vec![part.partition]),
+        from,
+        to,
+        isolation: Isolation::ReadCommitted,
+        fetch_bytes: 1,
+        reads_ahead: false,
+        ..TopicReaderConfig::default()
     };
-    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().unwrap_or_default());
-    Ok(Some([&record.timestamp_ms.to_be_bytes()[..], key, value].into_iter().fold(0, extend_checksum)))
+    let mut reader = TopicReader::open(client.clone(), &part.topic, config).await?;
+    loop {
+        match reader.next().await {
+            Ok(Some(Event::Record(_, record))) => {
+                let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().unwrap_or_default());
+                let parts = [&record.timestamp_ms.to_be_bytes()[..], key, value];
+                return Ok(Some(parts.into_iter().fold(0, extend_checksum)));
+            }
+            Ok(Some(Event::Missed(_))) => {}
+            Ok(None) | Err(ReadError::Damaged { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -67,7 +67,9 @@ impl Appender {
     ) -> Result<bool, Failure> {
         let topic = draft.state.positions.topic(&part.topic);
         if !is_checked {
-            topic.partitions.entry(part.partition).or_default().check(&self.client, &part).await?;
+            let restored = sources.restored.get(&part.topic).and_then(|(_, ends)| ends.get(part.partition as usize));
+            let place = topic.partitions.entry(part.partition).or_default();
+            place.check(&self.client, &part, restored.copied().unwrap_or(0)).await?;
             self.checked.insert((part.topic.clone(), part.partition), epoch);
             part.start = topic.position(part.partition);
         }
