@@ -66,5 +66,5 @@ fn routine_operations_log_no_warnings() {
     three.start_again(&[2]);
     let output: Vec<String> = [stopped].into_iter().chain((1..=3).map(|id| three.stop(id))).collect();
     let warnings: Vec<_> = output.iter().flat_map(|output| warnings(output)).collect();
-    assert!(warnings.is_empty(), "{}", warnings.join("\n"));
+    assert!(warnings.is_empty(), "{}\n\nThe brokers printed:\n{}", warnings.join("\n"), output.join("\n"));
 }

@@ -14,7 +14,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use self::{contact::Contact, own::Own};
+use self::{contact::Contact, own::Own, quality::Quality};
 use super::{
     peak::Peak,
     ping::{Ping, Relayed, Report},
@@ -28,6 +28,8 @@ const SYNCS_PER_ELECTION: u32 = 6;
 const SLACK_LEASES_MAX: u32 = 60;
 /// An idle disk is tested once in this many leases.
 const DISK_TEST_LEASES: u32 = 5;
+/// Repeated pauses that are longer than a lease divided by this make pings late, because each waits for several tasks.
+const BUSY_FROM_PARTS: u32 = 16;
 
 /// One in this many pings on a good link is padded.
 const PADDED_ONE_IN: u64 = 4;
@@ -162,6 +164,10 @@ impl Judge {
         for Relayed { broker, age, report } in response.relayed {
             if let (Some(contact), Some(answered)) = (self.contacts.get_mut(&broker), now.checked_sub(age)) {
                 contact.note_witness(from, report, answered);
+                // A broker that the witness has missed too was away, so its link has not caused the late pings.
+                if response.report.missed.contains(&broker) {
+                    contact.quality = Quality::default();
+                }
             }
         }
         if let Some(contact) = self.contacts.get_mut(&from) {
@@ -212,6 +218,10 @@ impl Judge {
 
     /// Returns a broker with good links to this one and to another. There is none if either end is merely busy.
     fn bypass_to(&self, target: i32) -> Option<i32> {
+        let its_pause = self.contacts.get(&target)?.report()?.pause;
+        if self.pauses.get().max(its_pause) > self.lease / BUSY_FROM_PARTS {
+            return None;
+        }
         let has_good_links = |contact: &Contact| {
             let is_prompt = |report: &Report| !report.late.contains(&target) && !report.late.contains(&self.id);
             !contact.is_late(self.now, self.lease) && contact.report().is_some_and(is_prompt)

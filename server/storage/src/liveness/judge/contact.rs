@@ -156,12 +156,13 @@ impl Contact {
         // A broker that freezes gives each of the others its last answer at a slightly different time.
         let later = self.witnesses.iter().filter(|(_, answered)| now - **answered + lease / 2 < unanswered);
         let witness = later.max_by_key(|(_, answered)| **answered).map(|(id, _)| *id);
-        let was_witnessed = self.witnessed.note(witness.is_some(), now) >= Some(lease);
+        let witnessed = self.witnessed.note(witness.is_some(), now);
         match (self.peer.route, witness) {
             (Route::Via(other), _) if !is_steady && self.witnesses.contains_key(&other) => Route::Via(other),
             _ if answers => bypass.filter(|other| self.witnesses.contains_key(other)).map_or(Route::Direct, Route::Via),
             // A broker that returns is found by one of the others first.
-            (Route::Silent, _) if !was_witnessed => Route::Silent,
+            (Route::Silent, _) if witnessed < Some(lease) => Route::Silent,
+            (Route::Direct, Some(_)) if witnessed < Some(lease / 2) => Route::Direct,
             (_, Some(other)) => Route::Via(other),
             (_, None) => Route::Silent,
         }

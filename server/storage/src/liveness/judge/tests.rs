@@ -15,6 +15,8 @@ struct Three {
     narrow: Vec<[i32; 2]>,
     fenced: BTreeSet<i32>,
     frozen: Vec<i32>,
+    /// How late the next ticks of each broker are.
+    held_up_ms: [u64; 3],
     disks_ms: [u64; 3],
     offsets: [i64; 3],
 }
@@ -30,6 +32,7 @@ impl Three {
             narrow: Vec::new(),
             fenced: BTreeSet::new(),
             frozen: Vec::new(),
+            held_up_ms: [0; 3],
             disks_ms: [1; 3],
             offsets: [0; 3],
         };
@@ -53,7 +56,8 @@ impl Three {
                     metadata_offset: self.offsets[own],
                     ..Facts::default()
                 };
-                self.judges[own].tick(facts, self.now);
+                let now = self.now + Duration::from_millis(self.held_up_ms[own]);
+                self.judges[own].tick(facts, now);
                 views.push(self.view(id));
 
                 for &to in running.iter().filter(|to| **to != id && !self.lost.contains(&[id, **to])) {
@@ -235,4 +239,53 @@ fn only_a_lasting_return_ends_an_absence() {
     let first = fail_after(1000);
     assert_eq!(fail_after(30_000), first);
     assert!(fail_after(61_000) > first);
+}
+
+fn has_detour(view: &View) -> bool {
+    view.peers.values().any(|peer| peer.route.detour().is_some())
+}
+
+#[test]
+fn a_restart_is_no_cut_link() {
+    // One of the others may lose the broker a ping earlier, and find it a ping later.
+    for (watcher, earlier_ms, later_ms) in [(1, 250, 250), (2, 250, 250), (2, 0, 250), (2, 250, 0)] {
+        for down_ms in (500..3000).step_by(250) {
+            let mut three = Three { lost: vec![[watcher, 0]], ..Three::new() };
+            let mut views = three.pass(earlier_ms);
+            three.frozen = vec![0];
+            views.extend(three.pass(down_ms));
+            three.frozen.clear();
+            three.judges[0] = Judge::new(0, LEASE, three.now);
+            views.extend(three.pass(later_ms));
+            three.lost.clear();
+            views.extend(three.pass(6000));
+            assert!(!views.iter().any(has_detour), "{watcher}, {earlier_ms}, {down_ms}, {later_ms}");
+        }
+    }
+}
+
+#[test]
+fn pings_that_were_late_while_another_broker_missed_their_target_are_forgotten() {
+    let mut three = Three { lost: vec![[1, 0]], ..Three::new() };
+    three.pass(250);
+    three.lost.clear();
+    three.frozen = vec![0];
+    three.pass(250);
+    // A last response to another call keeps broker 1 from calling it silent, so only broker 2 forgets its late pings.
+    three.judges[1].note_answer(0, three.now);
+    three.pass(750);
+    three.frozen.clear();
+    assert!(!three.pass(6000).iter().any(has_detour));
+}
+
+#[test]
+fn late_pings_of_a_busy_broker_are_no_sign_of_a_bad_link() {
+    for busy in [0, 1] {
+        let mut three = Three::new();
+        for round in 0..40 {
+            three.held_up_ms[busy] = if round % 2 == 0 { 200 } else { 0 };
+            three.lost = if round % 2 == 0 { vec![[0, 1]] } else { Vec::new() };
+            assert!(!three.pass(250).iter().any(has_detour), "broker {busy}, round {round}");
+        }
+    }
 }
