@@ -37,6 +37,7 @@ pub(super) struct Contact {
     answering: Since,
     witnessed: Since,
     silent: Since,
+    rejecting: Since,
     absent: Since,
     /// Whether it has become absent after it had been present.
     has_failed: bool,
@@ -60,6 +61,7 @@ impl Contact {
             answering: Since::default(),
             witnessed: Since::default(),
             silent: Since::default(),
+            rejecting: Since::default(),
             absent: Since::default(),
             has_failed: false,
         }
@@ -129,6 +131,9 @@ impl Contact {
         self.is_missed = is_silent || self.is_missed && !is_back;
         self.report.take_if(|(at, _)| now - *at > patience);
         self.port.take_if(|_| !is_silent);
+        // A broker that has just started reads its port before the next ping arrives.
+        let rejecting = self.rejecting.note(self.port == Some(Silence::Rejecting), now);
+        let port = self.port.filter(|_| rejecting.is_none_or(|time| time >= lease));
         let is_lost = self.silent.note(is_silent, now) >= Some(patience);
         // A broker that returns sends its first ping before it answers one.
         let pings = self.pinging.note(self.pinged.is_some_and(|at| now - at <= patience), now) > Some(patience);
@@ -140,7 +145,7 @@ impl Contact {
         self.absent.note(is_absent || self.absent.0.is_some() && !has_settled, now);
         self.peer = Peer {
             route,
-            silence: if is_lost && pings { Some(Silence::OneWay) } else { self.port },
+            silence: if is_lost && pings { Some(Silence::OneWay) } else { port },
             is_lost,
             misses_us: self.report().is_some_and(|report| report.silent.contains(&own)),
             standing,

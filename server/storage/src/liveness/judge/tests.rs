@@ -289,3 +289,13 @@ fn late_pings_of_a_busy_broker_are_no_sign_of_a_bad_link() {
         }
     }
 }
+
+#[test]
+fn a_broker_that_reads_its_port_gets_a_lease_to_answer() {
+    let mut three = Three { frozen: vec![0], ..Three::new() };
+    three.pass(1500);
+    three.judges[1].note_silence(0, Silence::Rejecting);
+    assert!(three.pass(750).iter().all(|view| view.peer(0).silence.is_none()));
+    three.pass(500);
+    assert_eq!(three.view(1).peer(0).silence, Some(Silence::Rejecting));
+}
