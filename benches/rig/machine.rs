@@ -43,7 +43,7 @@ pub fn data_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("bench-{}", std::process::id()))
 }
 
-/// Reads a sparse file until little memory is free.
+/// Reads a sparse file until little memory is free, or until something else frees it as fast.
 pub fn fill_page_cache() -> io::Result<()> {
     static POSITION: AtomicU64 = AtomicU64::new(0);
     let dir = data_dir();
@@ -52,7 +52,9 @@ pub fn fill_page_cache() -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
     file.set_len(SPARSE_BYTES)?;
     let mut buf = vec![0; STEP as usize];
-    while meminfo_kib("MemFree:").is_some_and(|free| free > FREE_KIB) {
+    let mut before = u64::MAX;
+    while let Some(free) = meminfo_kib("MemFree:").filter(|free| (FREE_KIB..before).contains(free)) {
+        before = free;
         for _ in 0..32 {
             let position = POSITION.fetch_add(STEP, Ordering::Relaxed) % SPARSE_BYTES;
             file.read_exact_at(&mut buf, position)?;

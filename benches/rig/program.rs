@@ -54,6 +54,8 @@ pub(super) fn command(kind: Kind, program: &Path, nodes: &[Node], place: usize) 
         command.args(node.keystore.iter().map(|path| format!("--set=ssl.keystore.location={}", path.display())));
         // Match the setting in `kafka.sh`.
         command.arg("--data").arg(&node.dir).args(["--set", "group.initial.rebalance.delay.ms=0"]);
+        // A deleted topic must leave the page cache, as the floor's does. Otherwise each round would need new pages.
+        command.args(["--set", "tidemark.undo.ms=0"]);
         if nodes.len() > 1 {
             let voters = harness::voters(nodes.iter().map(|node| ([127, 0, 0, 1], node.peer_port).into()));
             command.args(["--node-id", &(place + 1).to_string(), "--voters", &voters]);
