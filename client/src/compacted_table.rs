@@ -1,6 +1,7 @@
 //! One partition of a compacted topic as a map in memory, which several processes may change without losing an update.
 
 mod assumed;
+mod row_map;
 
 use std::{
     collections::BTreeMap,
@@ -16,6 +17,8 @@ use tokio::{
 };
 use uuid::Uuid;
 
+pub use self::row_map::RowMap;
+use self::row_map::Unapplied;
 use crate::{
     Client, ClientError, ConditionalAppend, FetchLimits, Isolation, ProducerRecord, ReadError, admin::OffsetSpec,
 };
@@ -23,6 +26,8 @@ use crate::{
 /// A table that was not read for this time is read again in full, because compaction may have removed tombstones.
 const AGE_MAX: Duration = Duration::from_secs(3600);
 const FOLLOW_WAIT: Duration = Duration::from_secs(20);
+/// The changes of a long read are applied in pieces of this many.
+const APPLIED_AT_ONCE: usize = 4096;
 
 /// The latest value of each key.
 pub type Rows = BTreeMap<String, Bytes>;
@@ -31,11 +36,11 @@ pub type RowChanges = Vec<(String, Option<Bytes>)>;
 
 /// The rows of one partition. Keys are text, and records without such a key are left out.
 #[derive(Debug)]
-pub struct CompactedTable {
+pub struct CompactedTable<R = Rows> {
     client: Client,
     topic: String,
     partition: i32,
-    rows: watch::Sender<Rows>,
+    rows: watch::Sender<R>,
     /// The lock is held while the partition is read or written.
     position: Mutex<Position>,
     /// The number of reads that have begun.
@@ -67,14 +72,7 @@ struct Position {
 impl CompactedTable {
     /// Creates an empty table, and sends no request.
     pub fn new(client: Client, topic: &str, partition: i32) -> Self {
-        let (rows, position, reads, observer, assumed) = Default::default();
-        Self { client, topic: topic.to_owned(), partition, rows, position, reads, observer, assumed }
-    }
-
-    /// Reports each change of a row. The rows are locked meanwhile, so `observer` must not read them.
-    #[must_use]
-    pub fn observed(self, observer: RowObserver) -> Self {
-        Self { observer: Observer(Some(observer)), ..self }
+        Self::with_own_map(client, topic, partition)
     }
 
     /// Returns the rows as they were last read. Do not hold the result across an `await`.
@@ -85,6 +83,62 @@ impl CompactedTable {
     /// Subscribes to the rows. A batch of changes appears at once.
     pub fn subscribe(&self) -> watch::Receiver<Rows> {
         self.rows.subscribe()
+    }
+
+    /// Commits the changes that `decide` derives from the current rows, as one batch. If another writer is faster,
+    /// `decide` is called again with the newer rows. Afterwards [`Self::rows`] has the changes.
+    ///
+    /// `decide` may also see its own earlier changes, if their response was lost and another writer has changed some of
+    /// the same rows since.
+    ///
+    /// # Errors
+    /// No attempt succeeded within the client's retry timeout. The changes may still have been committed.
+    pub fn update<'a>(
+        &'a self,
+        decide: &'a mut (dyn FnMut(&Rows) -> RowChanges + Send),
+    ) -> BoxFuture<'a, Result<(), ReadError>> {
+        self.update_map(decide)
+    }
+
+    /// Makes one attempt of [`Self::update`] on the rows as they were last read, which saves its read. If another writer
+    /// was faster, this reads the newer rows and returns false.
+    ///
+    /// # Errors
+    /// A request failed. The changes may still have been committed.
+    pub async fn try_update(&self, decide: &mut (dyn FnMut(&Rows) -> RowChanges + Send)) -> Result<bool, ReadError> {
+        let mut position = self.position.lock().await;
+        let changes = decide(&self.rows());
+        if changes.is_empty() || self.append(&mut position, changes).await? {
+            return Ok(true);
+        }
+        self.read_to_end(&mut position).await.map(|()| false)
+    }
+}
+
+impl<R: RowMap> CompactedTable<R> {
+    /// Like [`CompactedTable::new`], with any map for the rows.
+    #[doc(hidden)]
+    pub fn with_own_map(client: Client, topic: &str, partition: i32) -> Self {
+        let (rows, position, reads, observer, assumed) = Default::default();
+        Self { client, topic: topic.to_owned(), partition, rows, position, reads, observer, assumed }
+    }
+
+    /// Like [`CompactedTable::rows`].
+    #[doc(hidden)]
+    pub fn map(&self) -> watch::Ref<'_, R> {
+        self.rows.borrow()
+    }
+
+    /// Like [`CompactedTable::subscribe`].
+    #[doc(hidden)]
+    pub fn subscribe_to_map(&self) -> watch::Receiver<R> {
+        self.rows.subscribe()
+    }
+
+    /// Reports each change of a row. The rows are locked meanwhile, so `observer` must not read them.
+    #[must_use]
+    pub fn observed(self, observer: RowObserver) -> Self {
+        Self { observer: Observer(Some(observer)), ..self }
     }
 
     /// Reads everything that was committed before the call. Callers that wait at the same time share one read.
@@ -122,28 +176,22 @@ impl CompactedTable {
         })
     }
 
-    /// Commits the changes that `decide` derives from the current rows, as one batch. If another writer is faster,
-    /// `decide` is called again with the newer rows. Afterwards [`Self::rows`] has the changes.
-    ///
-    /// `decide` may also see its own earlier changes, if their response was lost and another writer has changed some of
-    /// the same rows since.
-    ///
-    /// # Errors
-    /// No attempt succeeded within the client's retry timeout. The changes may still have been committed.
-    pub fn update<'a>(
+    /// Like [`CompactedTable::update`].
+    #[doc(hidden)]
+    pub fn update_map<'a>(
         &'a self,
-        decide: &'a mut (dyn FnMut(&Rows) -> RowChanges + Send),
+        decide: &'a mut (dyn FnMut(&R) -> RowChanges + Send),
     ) -> BoxFuture<'a, Result<(), ReadError>> {
         Box::pin(async move {
             let mut position = self.position.lock().await;
             let (mut backoff, mut uncertain) = (self.client.cluster().backoff(), Vec::<RowChanges>::new());
-            let is_stored = |(key, value): &(String, Option<Bytes>)| self.rows().get(key) == value.as_ref();
+            let is_stored = |(key, value): &(String, Option<Bytes>)| self.map().value(key) == *value;
             loop {
                 self.read_to_end(&mut position).await?;
                 if uncertain.iter().any(|attempt| attempt.iter().all(is_stored)) {
                     return Ok(());
                 }
-                let changes = decide(&self.rows());
+                let changes = decide(&self.map());
                 if changes.iter().all(is_stored) {
                     return Ok(());
                 }
@@ -162,20 +210,6 @@ impl CompactedTable {
                 }
             }
         })
-    }
-
-    /// Makes one attempt of [`Self::update`] on the rows as they were last read, which saves its read. If another writer
-    /// was faster, this reads the newer rows and returns false.
-    ///
-    /// # Errors
-    /// A request failed. The changes may still have been committed.
-    pub async fn try_update(&self, decide: &mut (dyn FnMut(&Rows) -> RowChanges + Send)) -> Result<bool, ReadError> {
-        let mut position = self.position.lock().await;
-        let changes = decide(&self.rows());
-        if changes.is_empty() || self.append(&mut position, changes).await? {
-            return Ok(true);
-        }
-        self.read_to_end(&mut position).await.map(|()| false)
     }
 
     /// Returns false if the partition does not end at the position.
@@ -202,7 +236,7 @@ impl CompactedTable {
             true => position.next_offset,
             false => client.list_offset(topic, partition, OffsetSpec::Earliest).await?.offset.unwrap_or(0),
         };
-        let mut changes = BTreeMap::new();
+        let mut unapplied = Unapplied::<R>::default();
         while next_offset < end {
             let fetched = client
                 .fetch_existing(
@@ -213,43 +247,40 @@ impl CompactedTable {
                     Isolation::ReadUncommitted,
                 )
                 .await?;
+            let mut changes = RowChanges::new();
             for record in fetched.records() {
                 let record = record?;
                 let key = record.key.and_then(|key| String::from_utf8(key.to_vec()).ok());
                 // A slice would keep the whole response in memory.
                 changes.extend(key.map(|key| (key, record.value.map(|value| Bytes::copy_from_slice(&value)))));
             }
+            unapplied.add(changes);
             let reached = if fetched.is_empty() { fetched.high_watermark } else { fetched.next_offset };
             if reached <= next_offset {
                 return Err(ReadError::not_served(topic, partition, next_offset..end));
             }
             next_offset = reached;
         }
-        if !continues || !changes.is_empty() {
+        if !continues || unapplied.has_any {
             self.rows.send_modify(|rows| {
                 if !continues {
-                    rows.keys().for_each(|key| _ = changes.entry(key.clone()).or_insert(None));
+                    unapplied.replace(rows);
                 }
-                let mut assumed = self.assumed.lock();
-                let changes = changes.into_iter().filter_map(|change| assumed.unless_overtaken(change)).collect();
-                drop(assumed);
-                self.apply(rows, changes);
+                let mut changes = unapplied
+                    .into_changes()
+                    .filter_map(|change| self.assumed.lock().unless_overtaken(change))
+                    .peekable();
+                while changes.peek().is_some() {
+                    self.apply(rows, changes.by_ref().take(APPLIED_AT_ONCE).collect());
+                }
             });
         }
         *position = Position { topic_id, next_offset, complete: Some((number, Instant::now())) };
         Ok(())
     }
 
-    fn apply(&self, rows: &mut Rows, changes: RowChanges) {
-        for (key, value) in changes {
-            if let Some(observer) = &self.observer.0 {
-                observer(&key, rows.get(&key), value.as_ref());
-            }
-            match value {
-                Some(value) => rows.insert(key, value),
-                None => rows.remove(&key),
-            };
-        }
+    fn apply(&self, rows: &mut R, changes: RowChanges) {
+        rows.apply(changes, &|key, old, new| self.observer.0.iter().for_each(|observer| observer(key, old, new)));
     }
 }
 

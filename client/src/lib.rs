@@ -89,6 +89,8 @@ mod turns;
 pub use admin::Admin;
 pub use append::{ConditionalAppend, IdempotentWriter, StampedRecord};
 pub use client::Client;
+#[doc(hidden)]
+pub use compacted_table::RowMap;
 pub use compacted_table::{CompactedTable, RowChanges, RowObserver, Rows};
 pub use config::ClientConfig;
 pub use connection::Traffic;

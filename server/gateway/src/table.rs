@@ -10,7 +10,8 @@ use std::{
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tidemark_client::{
-    ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowChanges, RowObserver, Rows, StampedRecord,
+    ClientError, CompactedTable, ProduceError, ProducerRecord, ReadError, RowChanges, RowMap, RowObserver, Rows,
+    StampedRecord,
 };
 use tidemark_jobs::While;
 use tidemark_record::dedup::{Sequence, Stamp, Verdict};
@@ -21,10 +22,10 @@ use super::{LocalCluster, Metric, PendingWrite};
 const ROW_BYTES: usize = 100;
 
 /// State that every broker holds in memory.
-pub struct StateTable {
+pub struct StateTable<R = Rows> {
     pub(crate) cluster: Arc<LocalCluster>,
     topic: &'static str,
-    table: Arc<CompactedTable>,
+    table: Arc<CompactedTable<R>>,
     bytes: Arc<AtomicI64>,
 }
 
@@ -34,7 +35,7 @@ pub fn rows_under<'a>(rows: &'a Rows, prefix: &'a str) -> impl Iterator<Item = (
     later.map_while(move |(key, row)| Some((key.strip_prefix(prefix)?, row)))
 }
 
-async fn follow(cluster: Arc<LocalCluster>, topic: &'static str, table: Arc<CompactedTable>) {
+async fn follow(cluster: Arc<LocalCluster>, topic: &'static str, table: Arc<CompactedTable<impl RowMap>>) {
     let job = cluster.job("table", format!("the state in topic {topic} cannot be read"));
     let job = job.owned_by(While::new(cluster.broker.changes(), || cluster.broker.topic(topic).is_some()));
     job.follow(|| table.catch_up(), || table.await_change()).await;
@@ -43,6 +44,26 @@ async fn follow(cluster: Arc<LocalCluster>, topic: &'static str, table: Arc<Comp
 impl StateTable {
     /// Starts a task that follows the topic as soon as it exists. `size` is a gauge for the memory of the rows.
     pub fn start(cluster: Arc<LocalCluster>, topic: &'static str, size: Metric, observer: RowObserver) -> Self {
+        Self::start_with_own_map(cluster, topic, size, observer)
+    }
+
+    /// Whether the rows with a prefix take less memory than a limit.
+    pub fn is_below(&self, prefix: &str, bytes_max: usize) -> bool {
+        let size = |(key, row): (&str, &bytes::Bytes)| ROW_BYTES + key.len() + row.len();
+        self.bytes() < bytes_max
+            || (!prefix.is_empty() && rows_under(&self.rows(), prefix).map(size).sum::<usize>() < bytes_max)
+    }
+}
+
+impl<R: RowMap + 'static> StateTable<R> {
+    /// Like [`StateTable::start`], with any map for the rows.
+    #[doc(hidden)]
+    pub fn start_with_own_map(
+        cluster: Arc<LocalCluster>,
+        topic: &'static str,
+        size: Metric,
+        observer: RowObserver,
+    ) -> Self {
         let bytes = Arc::new(AtomicI64::new(0));
         let counted = bytes.clone();
         let observer: RowObserver = Box::new(move |key, old, new| {
@@ -52,21 +73,20 @@ impl StateTable {
             size(after - before);
             observer(key, old, new);
         });
-        let table = Arc::new(CompactedTable::new(cluster.client.clone(), topic, 0).observed(observer));
+        let table = Arc::new(CompactedTable::with_own_map(cluster.client.clone(), topic, 0).observed(observer));
         cluster.spawn(follow(cluster.clone(), topic, table.clone()).boxed());
         Self { cluster, topic, table, bytes }
+    }
+
+    /// Returns the table, whatever its map is.
+    #[doc(hidden)]
+    pub fn table(&self) -> &CompactedTable<R> {
+        &self.table
     }
 
     /// Returns the approximate memory that the rows take.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed) as usize
-    }
-
-    /// Whether the rows with a prefix take less memory than a limit.
-    pub fn is_below(&self, prefix: &str, bytes_max: usize) -> bool {
-        let size = |(key, row): (&str, &bytes::Bytes)| ROW_BYTES + key.len() + row.len();
-        self.bytes() < bytes_max
-            || (!prefix.is_empty() && rows_under(&self.rows(), prefix).map(size).sum::<usize>() < bytes_max)
     }
 
     /// Whether this broker leads the topic.

@@ -149,8 +149,8 @@ impl Devices {
     ) -> Result<Vec<(Proof, Value)>> {
         let (tenant, now_ms) = (tenant.ok_or_else(|| wrong("the tenant is unknown"))?, self.cluster.now_ms());
         let found = self.registry.read(|view| {
-            let device = str::from_utf8(view.raw(&tenant.auth_key(kind, auth_id))?).ok()?;
-            Some((device.to_owned(), view.spec(&tenant.key(CREDENTIALS, device))?))
+            let device = String::from_utf8(view.raw(&tenant.auth_key(kind, auth_id))?.into()).ok()?;
+            view.spec(&tenant.key(CREDENTIALS, &device)).map(|credentials| (device, credentials))
         });
         let ((device, credentials), mut secrets) =
             (found.ok_or_else(|| wrong("the tenant has no such credential"))?, Vec::new());

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 use tidemark_client::wire::devices::ManageDevicesResponse as Response;
-use tidemark_server_gateway::rows_under;
 
 use super::{
     call::{Call, done},
@@ -106,11 +105,8 @@ impl Call<'_> {
                     !tenant.is_from_core,
                     "the core has registered this tenant; delete single devices, or all in the core",
                 )?;
-                has_more = rows_under(view.own, &key).nth(BATCH_MAX).is_some();
-                Ok(rows_under(view.own, &key)
-                    .take(BATCH_MAX)
-                    .flat_map(|(id, _)| view.remove_device(&tenant, id))
-                    .collect())
+                has_more = view.own.under(&key).nth(BATCH_MAX).is_some();
+                Ok(view.own.under(&key).take(BATCH_MAX).flat_map(|(id, _)| view.remove_device(&tenant, &id)).collect())
             };
             self.registry.update(&mut decide).await?;
         }

@@ -168,11 +168,7 @@ impl Call<'_> {
             // The rows of one table are already in order.
             search.total = (is_plain && view.of_core.is_empty()).then(|| view.device_count(&tenant));
             let (skipped, size) = search.total.map_or((0, usize::MAX), |_| (search.skipped(), search.size));
-            view.under(&tenant.key(DEVICE, ""))
-                .skip(skipped)
-                .take(size)
-                .map(|(id, row)| (id.to_owned(), row.clone()))
-                .collect()
+            view.under(&tenant.key(DEVICE, "")).skip(skipped).take(size).collect()
         });
         rows.sort_by(|one, other| one.0.cmp(&other.0));
         let item = |place: usize| with_id(&rows[place].0, parse(&rows[place].1).unwrap_or_default()["spec"].take());

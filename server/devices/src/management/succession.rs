@@ -92,7 +92,7 @@ impl Call<'_> {
         }
         let prefix = before.key(DEVICE, "");
         for (device, _) in view.under(&prefix).filter(|_| self.parameter(MOVING[1]).is_some()) {
-            if let Some(edge) = view.edge_of(&before, device).filter(|edge| edges.iter().all(|kept| kept != edge)) {
+            if let Some(edge) = view.edge_of(&before, &device).filter(|edge| edges.iter().all(|kept| kept != edge)) {
                 return Err(Cause::Conflict.because(format!(
                     "the device {device} logs in at {edge}; delete it, or move it with `tidemark device move {id} {device} EDGE`"
                 )));

@@ -9,7 +9,6 @@ use tidemark_client::{
     wire::{devices::REGISTRY_TOPIC, edge::DOWN_PREFIX, tenancy::Tenancy},
 };
 use tidemark_messages::access::{AlterAccessRequest, REMOVE_TENANT};
-use tidemark_server_gateway::rows_under;
 
 use super::{
     Registry, Remains, TENANT, Tenant, View,
@@ -69,10 +68,10 @@ impl Registry {
     /// At an edge, whether a topic has belonged to a tenant that the core has purged, and that has no successor.
     pub fn is_purged(&self, topic: &str, topics: &TopicTemplate) -> bool {
         self.read(|view| {
-            let paths = rows_under(view.of_core, REMAINS).chain(rows_under(view.own, PURGED));
-            let mut tenants = paths.filter_map(|(path, _)| Some(path.split_once('/')?.0));
+            let paths = view.of_core.under(REMAINS).chain(view.own.under(PURGED));
+            let mut tenants = paths.filter_map(|(path, _)| Some(path.split_once('/')?.0.to_owned()));
             let had_topic = |id: &str| topics.of_deleted(id).topics_at_site().iter().any(|name| name == topic);
-            tenants.any(|id| topic.contains(id) && had_topic(id) && view.tenant(id).is_none())
+            tenants.any(|id| topic.contains(&id) && had_topic(&id) && view.tenant(&id).is_none())
         })
     }
 
@@ -108,7 +107,8 @@ impl Registry {
             }
             let (key, row) = remains.row();
             self.own
-                .update(&mut |rows| Vec::from_iter((rows.get(&key) == row.as_ref()).then(|| (key.clone(), None))))
+                .table()
+                .update_map(&mut |rows| Vec::from_iter((rows.get(&key) == row).then(|| (key.clone(), None))))
                 .await?;
         }
         Ok(())
@@ -145,7 +145,7 @@ impl Registry {
     /// At an edge, gives the core's tenants the quotas that they have there. A quota that was set here alone stays.
     pub(super) async fn follow_quotas(&self) -> Result {
         let wanted = |view: View<'_>| {
-            let taken = rows_under(view.own, QUOTA).map(|(id, _)| (id.to_owned(), Value::Null));
+            let taken = view.own.under(QUOTA).map(|(id, _)| (id, Value::Null));
             let of_core = view.tenants().into_iter().filter(|one| one.is_from_core && one.row["quota"].is_array());
             std::collections::BTreeMap::from_iter(
                 taken.chain(of_core.map(|one| (one.id.clone(), one.row["quota"].clone()))),
@@ -158,7 +158,7 @@ impl Registry {
                 let changes = Vec::from_iter(BYTE_RATES.into_iter().zip(values));
                 self.cluster.client.admin().alter_quotas(&quota_entity(&payer), &changes).await?;
             }
-            if self.read(|view| view.own.get(&key).and_then(|row| parse(row))).unwrap_or_default() != rates {
+            if self.read(|view| view.own.get(&key).and_then(|row| parse(&row))).unwrap_or_default() != rates {
                 let row = rates.is_array().then(|| json!(values).to_string().into());
                 self.update(&mut |_| Ok(vec![(key.clone(), row.clone())])).await?;
             }

@@ -1,12 +1,12 @@
 //! Derives the copy of the registry that one edge gets: its tenants, their devices at that edge, and what it must purge.
 
 use bytes::Bytes;
-use tidemark_client::{RowChanges, Rows, wire::Secret};
-use tidemark_server_gateway::{LocalBroker, rows_under};
+use tidemark_client::{RowChanges, wire::Secret};
+use tidemark_server_gateway::LocalBroker;
 
 use super::{
-    ADMINISTRATORS, AUTH_ID, CLASHES, CREDENTIALS, DEVICE, EDGES, FORMER_EDGES, REMAINS, Remains, SEALED_KEY, TENANT,
-    Tenant, View, encode,
+    ADMINISTRATORS, AUTH_ID, CLASHES, CREDENTIALS, DEVICE, EDGES, FORMER_EDGES, PackedRows, REMAINS, Remains,
+    SEALED_KEY, TENANT, Tenant, View, encode,
 };
 use crate::schema::{items_mut, parse, remove, text};
 
@@ -20,12 +20,12 @@ fn is_wanted(view: View<'_>, edge: &str, key: &str) -> bool {
     let (kind, rest) = key.split_at_checked(TENANT.len()).unwrap_or_default();
     let (id, path) = rest.split_once('/').unwrap_or((rest, ""));
     if kind == REMAINS {
-        return path == edge && parse(row).is_some_and(|row| row["purges"] == true);
+        return path == edge && parse(&row).is_some_and(|row| row["purges"] == true);
     }
     let Some(tenant) = view.tenant(id) else { return false };
     let device = match (kind, rest.strip_prefix(&tenant.scope)) {
         (TENANT, _) => return tenant.edges().contains(&edge),
-        (AUTH_ID, Some(_)) => str::from_utf8(row).unwrap_or_default(),
+        (AUTH_ID, Some(_)) => str::from_utf8(&row).unwrap_or_default(),
         (_, Some(device)) => device,
         (_, None) => return false,
     };
@@ -47,24 +47,31 @@ fn row_for_edge(tenant: &Tenant, broker: &dyn LocalBroker) -> Option<Bytes> {
 }
 
 /// Returns the changes that make a copy current. Deletions come first.
-pub(super) fn difference(view: View<'_>, edge: &str, tenants: &[&str], copy: &Rows, secret: &Secret) -> RowChanges {
-    let unwanted = copy.keys().rev().filter(|key| !is_wanted(view, edge, key));
-    let mut changes: RowChanges = unwanted.map(|key| (key.clone(), None)).collect();
+pub(super) fn difference(
+    view: View<'_>,
+    edge: &str,
+    tenants: &[&str],
+    copy: &PackedRows,
+    secret: &Secret,
+) -> RowChanges {
+    let mut changes: RowChanges =
+        copy.keys().filter(|key| !is_wanted(view, edge, key)).map(|key| (key, None)).collect();
+    changes.reverse();
     let orders = Remains::all(view.own, "").into_iter().filter(|one| one.purges && one.edge == edge);
-    changes.extend(orders.map(|one| one.row()).filter(|(key, row)| copy.get(key) != row.as_ref()));
+    changes.extend(orders.map(|one| one.row()).filter(|(key, row)| copy.get(key) != *row));
     for tenant in tenants.iter().filter_map(|id| view.tenant(id)).filter(|tenant| tenant.edges().contains(&edge)) {
         let own = ([TENANT, &tenant.id].concat(), row_for_edge(&tenant, &*view.registry.cluster.broker));
-        changes.extend(Some(own).filter(|(key, row)| copy.get(key) != row.as_ref()));
+        changes.extend(Some(own).filter(|(key, row)| copy.get(key) != *row));
         for prefix in [DEVICE, CREDENTIALS, AUTH_ID].map(|kind| tenant.key(kind, "")) {
-            for (rest, row) in rows_under(view.own, &prefix) {
-                let key = [&prefix, rest].concat();
+            for (rest, row) in view.own.under(&prefix) {
+                let key = [&*prefix, &rest].concat();
                 match copy.get(&key) {
                     Some(known) if known == row => {}
                     _ if !is_wanted(view, edge, &key) => {}
-                    known if key.starts_with(CREDENTIALS) && has_sealed_key(row) => {
-                        changes.extend(sealed_again(row, known, secret, edge).map(|row| (key, Some(row))))
+                    known if key.starts_with(CREDENTIALS) && has_sealed_key(&row) => {
+                        changes.extend(sealed_again(&row, known.as_ref(), secret, edge).map(|row| (key, Some(row))))
                     }
-                    _ => changes.push((key, Some(row.clone()))),
+                    _ => changes.push((key, Some(row))),
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! The tenants, devices and credentials, which every broker holds in memory.
 //!
-//! `tenant` has the keys of the rows, `store` reads and writes them, and `edit` derives a device's rows. `access` decides
+//! `tenant` has the keys of the rows, `store` reads and writes them, `packed_rows` holds them, and `edit` derives a device's rows. `access` decides
 //! what a device may do, and `login_index` spares a login the search through all tenants. `ownership` reads a tenant's
 //! administrators and sites, and `rights` has their ACLs. `upkeep` runs the background work: it removes the rows of deleted
 //! tenants, writes the `copies` for edges, and looks after each tenant's `belongings`. `clashes` keeps an edge's own tenant
@@ -13,6 +13,7 @@ mod copies;
 mod edit;
 mod login_index;
 mod ownership;
+mod packed_rows;
 mod rights;
 mod store;
 mod tenant;
@@ -26,6 +27,7 @@ pub(crate) use edit::NewDevice;
 pub(crate) use ownership::{
     ADMINISTRATORS, CLASHES, EDGES, FORMER_EDGES, INHERITS, REMAINS, Remains, SETS_RETENTION, possible_parts_of_devices,
 };
+pub(crate) use packed_rows::PackedRows;
 pub(crate) use rights::resource_type;
 pub(crate) use store::{Registry, View, encode};
 pub(crate) use tenant::AdapterType;

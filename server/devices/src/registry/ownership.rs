@@ -16,7 +16,6 @@
 
 use serde_json::Value;
 use tidemark_client::wire::tenancy::{Part, Tenancy};
-use tidemark_server_gateway::rows_under;
 
 use super::{DEVICE, Tenant, View};
 use crate::{
@@ -76,10 +75,10 @@ impl Remains {
     }
 
     /// Returns those of one tenant, or of all for an empty id.
-    pub fn all(rows: &tidemark_client::Rows, id: &str) -> Vec<Self> {
-        let read = |(path, row): (&str, &bytes::Bytes)| {
+    pub fn all(rows: &super::PackedRows, id: &str) -> Vec<Self> {
+        let read = |(path, row): (String, bytes::Bytes)| {
             let (tenant, edge) = path.split_once('/').filter(|(tenant, _)| id.is_empty() || *tenant == id)?;
-            let row = parse(row)?;
+            let row = parse(&row)?;
             Some(Self {
                 tenant: tenant.into(),
                 edge: edge.into(),
@@ -87,7 +86,7 @@ impl Remains {
                 purges: row["purges"] == true,
             })
         };
-        rows_under(rows, REMAINS).filter_map(read).collect()
+        rows.under(REMAINS).filter_map(read).collect()
     }
 
     pub fn row(&self) -> (String, Option<bytes::Bytes>) {

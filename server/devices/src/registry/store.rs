@@ -11,16 +11,16 @@ use std::{
 use bytes::Bytes;
 use serde_json::Value;
 use tidemark_client::{
-    RowChanges, Rows,
+    RowChanges,
     wire::{
         devices::{CORE_REGISTRY_TOPIC, REGISTRY_TOPIC},
         edge::AlterNamespaceRequest,
     },
 };
-use tidemark_server_gateway::{LocalCluster, StateTable, rows_under};
+use tidemark_server_gateway::{LocalCluster, StateTable};
 use tidemark_system::Mutex;
 
-use super::{DEVICE, TENANT, Tenant, login_index::LoginIndex};
+use super::{DEVICE, PackedRows, TENANT, Tenant, login_index::LoginIndex};
 use crate::{
     error::{Cause, Result},
     listeners::Listeners,
@@ -31,8 +31,8 @@ const VERSION: u8 = 0;
 
 pub(crate) struct Registry {
     pub cluster: Arc<LocalCluster>,
-    pub own: StateTable,
-    pub(super) of_core: StateTable,
+    pub own: StateTable<PackedRows>,
+    pub(super) of_core: StateTable<PackedRows>,
     /// By `TENANT/UID/DEVICE/`. A change of the tenant wakes the listeners of all its devices.
     pub changes: Arc<Listeners>,
     /// Every message needs its tenant, so these stay parsed until their rows change.
@@ -50,8 +50,8 @@ pub(crate) struct Registry {
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(super) registry: &'a Registry,
-    pub own: &'a Rows,
-    pub of_core: &'a Rows,
+    pub own: &'a PackedRows,
+    pub of_core: &'a PackedRows,
 }
 
 pub(crate) fn encode(mut row: Value) -> Option<Bytes> {
@@ -81,7 +81,7 @@ impl Registry {
             let (touched, changes, tenants, version) =
                 (touched.clone(), changes.clone(), tenants.clone(), version.clone());
             let (counts, login_index) = (counts.clone(), login_index.clone());
-            StateTable::start(
+            StateTable::start_with_own_map(
                 cluster.clone(),
                 topic,
                 size,
@@ -113,7 +113,7 @@ impl Registry {
     }
 
     pub fn read<T>(&self, read: impl FnOnce(View<'_>) -> T) -> T {
-        read(View { registry: self, own: &self.own.rows(), of_core: &self.of_core.rows() })
+        read(View { registry: self, own: &self.own.table().map(), of_core: &self.of_core.table().map() })
     }
 
     pub fn tenant(&self, id: &str) -> Option<Arc<Tenant>> {
@@ -144,12 +144,12 @@ impl Registry {
             self.own.create().await?;
         }
         let mut result = Ok(());
-        let mut changes = |own: &Rows| {
-            let decided = decide(View { registry: self, own, of_core: &self.of_core.rows() });
+        let mut changes = |own: &PackedRows| {
+            let decided = decide(View { registry: self, own, of_core: &self.of_core.table().map() });
             result = decided.as_ref().map(drop).map_err(Clone::clone);
             decided.unwrap_or_default()
         };
-        self.own.update(&mut changes).await?;
+        self.own.table().update_map(&mut changes).await?;
         result
     }
 
@@ -172,12 +172,12 @@ impl Registry {
 }
 
 impl<'a> View<'a> {
-    pub fn raw(&self, key: &str) -> Option<&'a Bytes> {
+    pub fn raw(&self, key: &str) -> Option<Bytes> {
         self.of_core.get(key).or_else(|| self.own.get(key))
     }
 
     pub fn row(&self, key: &str) -> Option<Value> {
-        parse(self.raw(key)?).filter(|row| row["v"] == VERSION)
+        parse(&self.raw(key)?).filter(|row| row["v"] == VERSION)
     }
 
     pub fn spec(&self, key: &str) -> Option<Value> {
@@ -185,11 +185,11 @@ impl<'a> View<'a> {
     }
 
     /// Returns the rest of each key with a prefix, and its row. Those of the core come first.
-    pub fn under(&self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Bytes)> {
-        let is_visible = move |(rest, _): &(&str, _)| {
+    pub fn under(&self, prefix: &'a str) -> impl Iterator<Item = (String, Bytes)> {
+        let is_visible = move |(rest, _): &(String, _)| {
             self.of_core.is_empty() || !self.of_core.contains_key(&[prefix, rest].concat())
         };
-        rows_under(self.of_core, prefix).chain(rows_under(self.own, prefix).filter(is_visible))
+        self.of_core.under(prefix).chain(self.own.under(prefix).filter(is_visible))
     }
 
     pub fn tenant(&self, id: &str) -> Option<Arc<Tenant>> {
@@ -202,15 +202,13 @@ impl<'a> View<'a> {
     }
 
     pub fn tenants(&self) -> Vec<Arc<Tenant>> {
-        self.under(TENANT).filter_map(|(id, _)| self.tenant(id)).collect()
+        self.under(TENANT).filter_map(|(id, _)| self.tenant(&id)).collect()
     }
 
     pub fn device_count(&self, tenant: &Tenant) -> usize {
         let own = self.registry.counts.lock().get(&tenant.scope).copied().unwrap_or(0);
         let prefix = tenant.key(DEVICE, "");
-        own + rows_under(self.of_core, &prefix)
-            .filter(|(id, _)| !self.own.contains_key(&tenant.key(DEVICE, id)))
-            .count()
+        own + self.of_core.under(&prefix).filter(|(id, _)| !self.own.contains_key(&tenant.key(DEVICE, id))).count()
     }
 
     /// Whether the text begins with the scope of a tenant that exists.

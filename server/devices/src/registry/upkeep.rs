@@ -11,12 +11,11 @@ use tidemark_client::{
     wire::{broker::kind, devices::CORE_REGISTRY_TOPIC, edge::DOWN_PREFIX, own_topics::LASTING_TOMBSTONES},
 };
 use tidemark_jobs::{Audience, Job, Next};
-use tidemark_server_gateway::rows_under;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
-    AUTH_ID, CREDENTIALS, DEVICE, Registry, Remains, Tenant, View,
+    AUTH_ID, CREDENTIALS, DEVICE, PackedRows, Registry, Remains, Tenant, View,
     copies::{difference, has_sealed_key},
 };
 use crate::{
@@ -38,7 +37,7 @@ type Checked = (Instant, Uuid, Vec<[Option<f64>; 2]>);
 
 /// The part of the registry that one edge gets.
 struct EdgeCopy {
-    table: CompactedTable,
+    table: CompactedTable<PackedRows>,
     compared: Option<Checked>,
 }
 
@@ -85,7 +84,7 @@ impl Registry {
 
     fn job(&self, name: &'static str, consequence: &str) -> Job<'_> {
         let job = self.cluster.job(name, consequence).telling(Audience::Check(kind::DEVICES));
-        let job = job.woken_by(self.own.subscribe()).woken_by(self.of_core.subscribe());
+        let job = job.woken_by(self.own.table().subscribe_to_map()).woken_by(self.of_core.table().subscribe_to_map());
         job.woken_by(self.cluster.broker.changes()).pausing(PAUSE).every(INTERVAL).retrying(PAUSE, 25 * PAUSE)
     }
 
@@ -98,13 +97,13 @@ impl Registry {
 
     fn report_hidden(&self, reported: &mut usize) {
         self.read(|view| {
-            let mut hidden =
-                view.of_core.keys().filter(|key| !key.starts_with(CREDENTIALS) && view.own.contains_key(*key));
-            let count = hidden.clone().count();
+            let hidden =
+                || view.of_core.keys().filter(|key| !key.starts_with(CREDENTIALS) && view.own.contains_key(key));
+            let count = if view.own.is_empty() { 0 } else { hidden().count() };
             if std::mem::replace(reported, count) < count {
                 tracing::warn!(
                     count,
-                    example = hidden.next_back(),
+                    example = hidden().last(),
                     "the core has registered ids that this edge also has, and the core's entries count"
                 );
             }
@@ -125,8 +124,10 @@ impl Registry {
             if !copies.contains_key(&topic) {
                 result = result.and(self.keep_tombstones(&topic).await);
             }
-            let new =
-                || EdgeCopy { table: CompactedTable::new(self.cluster.client.clone(), &topic, 0), compared: None };
+            let new = || EdgeCopy {
+                table: CompactedTable::with_own_map(self.cluster.client.clone(), &topic, 0),
+                compared: None,
+            };
             let (copy, own) =
                 (copies.entry(topic.clone()).or_insert_with(new), by_edge.get(edge).map_or(&[][..], Vec::as_slice));
             let rates = Vec::from_iter(own.iter().map(|id| self.cluster.broker.byte_rates(&Tenant::payer(id))));
@@ -139,7 +140,7 @@ impl Registry {
             }
         }
         for rows in self.read(orphans).chunks(ROWS_MAX) {
-            self.own.update(&mut |_| rows.to_vec()).await?;
+            self.own.table().update_map(&mut |_| rows.to_vec()).await?;
         }
         result
     }
@@ -155,13 +156,13 @@ impl Registry {
         Ok(())
     }
 
-    async fn copy(&self, edge: &str, tenants: &[&str], copy: &CompactedTable) -> Result {
+    async fn copy(&self, edge: &str, tenants: &[&str], copy: &CompactedTable<PackedRows>) -> Result {
         let secret =
             self.cluster.broker.secret().ok_or_else(|| Cause::Unavailable.because("the cluster has no secret yet"))?;
         copy.catch_up().await?;
-        let changes = self.read(|view| difference(view, edge, tenants, &copy.rows(), &secret));
+        let changes = self.read(|view| difference(view, edge, tenants, &copy.map(), &secret));
         for rows in changes.chunks(ROWS_MAX) {
-            copy.update(&mut |_| rows.to_vec()).await?;
+            copy.update_map(&mut |_| rows.to_vec()).await?;
         }
         Ok(())
     }
@@ -185,8 +186,7 @@ impl Registry {
     /// Lets an edge open the core's sealed keys while its link is down.
     async fn keep_core_secret(&self) -> Result {
         let is_missing = |view: View<'_>| {
-            !view.own.contains_key(CORE_SECRET)
-                && rows_under(view.of_core, CREDENTIALS).any(|(_, row)| has_sealed_key(row))
+            !view.own.contains_key(CORE_SECRET) && view.of_core.under(CREDENTIALS).any(|(_, row)| has_sealed_key(&row))
         };
         if self.read(is_missing)
             && let Some((_, secret)) = self.cluster.broker.ask_core().await
@@ -202,10 +202,10 @@ impl Registry {
 /// because the copy of that tenant may only be missing for a while.
 fn orphans(view: View<'_>) -> RowChanges {
     let mut deletions = Vec::new();
-    for (scope, _) in rows_under(view.own, Tenant::DELETED) {
+    for (scope, _) in view.own.under(Tenant::DELETED) {
         for kind in [AUTH_ID, CREDENTIALS, DEVICE, Tenant::DELETED] {
-            let prefix = [kind, scope].concat();
-            deletions.extend(rows_under(view.own, &prefix).map(|(rest, _)| ([&prefix, rest].concat(), None)));
+            let prefix = [kind, &scope].concat();
+            deletions.extend(view.own.under(&prefix).map(|(rest, _)| ([&*prefix, &rest].concat(), None)));
         }
     }
     deletions
