@@ -24,8 +24,9 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::OptionFuture;
 use kafka_protocol::{
-    messages::{ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest},
+    messages::{ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, SaslAuthenticateRequest},
     protocol::{Message, StrBytes},
 };
 use lookout::Lookout;
@@ -43,6 +44,7 @@ use crate::{
     config::ClientConfig,
     error::{ClientError, Subject},
     kafka_error::KafkaError,
+    mirror_link,
     security::Login,
     stream::Stream,
     tasks,
@@ -149,7 +151,9 @@ impl Connection {
             lookout: OnceLock::new(),
             state,
         };
-        shared.versions = shared.negotiate().await.map_err(|error| match shared.state.closure().cloned() {
+        let own = OptionFuture::from(config.connector.is_for_own_requests.then(|| shared.ask_own_versions()));
+        let (versions, _) = tokio::join!(biased; shared.negotiate(), own);
+        shared.versions = versions.map_err(|error| match shared.state.closure().cloned() {
             Some(closure) if matches!(error, ClientError::Disconnected { .. }) => setup_error(address, closure),
             _ => error,
         })?;
@@ -347,6 +351,13 @@ impl Shared {
                 None => Ok(known),
             };
         }
+    }
+
+    /// Uses the first version of DescribeCluster, which every release serves. After a failure, the first own request asks again.
+    async fn ask_own_versions(&self) -> Option<()> {
+        let body = self.transmit(0, &mirror_link::request_for_versions(0), self.request_timeout).ok()?.await.ok()?;
+        let response = self.decoded::<DescribeClusterRequest>(0, body).ok()?;
+        self.own_versions.set(mirror_link::versions_in(&response)).ok()
     }
 
     fn decoded<C: Call>(&self, version: i16, body: Bytes) -> Result<C::Response, ClientError> {

@@ -26,6 +26,7 @@ pub struct Connector {
     pub(crate) environment: Environment,
     pub(crate) direct_writes: Option<Arc<dyn DirectWrites>>,
     pub(crate) has_own_broker: bool,
+    pub(crate) is_for_own_requests: bool,
     pub(crate) pace: Pace,
 }
 
@@ -67,6 +68,7 @@ impl Connector {
             environment: Environment::default(),
             direct_writes: None,
             has_own_broker: false,
+            is_for_own_requests: false,
             pace: Pace::AtOnce,
         }
     }
@@ -83,6 +85,14 @@ impl Connector {
     #[must_use]
     pub fn through_own_broker(self) -> Self {
         Self { has_own_broker: true, ..self }
+    }
+
+    /// Declares that the streams lead to Tidemark's brokers. A new connection then asks for the versions of their own
+    /// requests together with Kafka's, which saves a round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_own_requests(self) -> Self {
+        Self { is_for_own_requests: true, ..self }
     }
 
     /// Lets large responses take turns with those of the other clients in this process. A slow link would hold these up.

@@ -2,7 +2,7 @@
 
 use std::{future::Future, time::Duration};
 
-use kafka_protocol::messages::DescribeClusterRequest;
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use crate::{
     Client, ClientError,
@@ -84,14 +84,18 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
 }
 
 async fn ask_versions(connection: &Connection) -> Result<OwnVersions, ClientError> {
-    let ask = |version| {
-        let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
-        if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
-    };
-    let response = match connection.call(ask).await {
+    match connection.call(request_for_versions).await {
         // The broker is too old for DescribeCluster.
-        Err(ClientError::UnsupportedVersion { .. }) => return Ok(Vec::new()),
-        response => response?,
-    };
-    Ok(response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default())
+        Err(ClientError::UnsupportedVersion { .. }) => Ok(Vec::new()),
+        response => Ok(versions_in(&response?)),
+    }
+}
+
+pub(crate) fn request_for_versions(version: i16) -> DescribeClusterRequest {
+    let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
+    if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
+}
+
+pub(crate) fn versions_in(response: &DescribeClusterResponse) -> OwnVersions {
+    response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default()
 }

@@ -42,6 +42,7 @@ mod site_log;
 mod tasks;
 mod tls;
 mod token;
+mod unconfirmed;
 
 pub use config::{Exposed, KAFKA, LinkConfig, check_service};
 pub use edge_role::Visitor;

@@ -397,9 +397,14 @@ async fn receive_bytes(wire: &mut (dyn AsyncRead + Send + Unpin), bytes_max: usi
 /// Sends a hello or a request, and waits for the reply. The caller limits the duration.
 pub(crate) async fn ask(mut wire: Wire, encoded: Vec<u8>) -> Result<Opened> {
     send(&mut wire, encoded).await?;
-    match receive(&mut wire, BYTES_MAX).await? {
+    Ok(Opened { brokers: receive_reply(&mut wire).await?, wire })
+}
+
+/// Returns the brokers that the reply names, or its error.
+pub(crate) async fn receive_reply(wire: &mut (dyn AsyncRead + Send + Unpin)) -> Result<Vec<i32>> {
+    match receive(wire, BYTES_MAX).await? {
         Reply { error: Some(error), .. } => Err(LinkError { message: printable(&error.message), ..error }),
-        Reply { brokers, .. } => Ok(Opened { wire, brokers }),
+        Reply { brokers, .. } => Ok(brokers),
     }
 }
 

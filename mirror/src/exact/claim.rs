@@ -137,9 +137,13 @@ async fn claim(
         follow_lifetime(clusters, &lifetime, &none, name).await?;
     }
     // After an error, the settings are applied with the next report.
-    let has_settings = match claim.known_epoch {
-        0 => copy.configs_left_out.is_empty(),
-        _ => settings.apply_to(None, &clusters.target, name).await.is_ok_and(|warning| warning.is_none()),
+    let (has_settings, is_continued) = match claim.known_epoch {
+        0 => (copy.configs_left_out.is_empty(), Ok(false)),
+        _ => {
+            let (applied, is_continued) =
+                tokio::join!(settings.apply_to(None, &clusters.target, name), has_breaks(clusters, &copy));
+            (applied.is_ok_and(|warning| warning.is_none()), is_continued)
+        }
     };
     if !settings.deletes() {
         follow_lifetime(clusters, &lifetime, &none, name).await?;
@@ -152,7 +156,7 @@ async fn claim(
         let (partitions, source_partitions) = (copy.partitions, topic.partitions);
         tracing::warn!(copy = name, partitions, source_partitions, "the copy has more partitions than its source");
     }
-    let is_continued = claim.known_epoch > 0 && has_breaks(clusters, &copy).await?;
+    let is_continued = is_continued?;
     if is_continued {
         // The source may have had these partitions before its break.
         let maps = breaks::exchange_maps(&clusters.target, &CopyHandle::of(&copy), Vec::new()).await?;

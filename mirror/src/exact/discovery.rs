@@ -86,12 +86,12 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
     selected.retain(|topic| known.needs_target(topic));
     known.recheck(clusters, &mut selected, &mut found).await?;
     if !selected.is_empty() {
-        for (client, id) in [(&clusters.source, &clusters.source_id), (&clusters.target, &clusters.target_id)] {
-            if client.admin().describe_cluster().await?.cluster_id != *id {
-                return Ok(Discovery { is_cluster_replaced: true, ..found });
-            }
+        // The names in another cluster mean nothing, so their error counts only after the ids.
+        let (is_replaced, names) = tokio::join!(is_replaced(clusters), CopyNames::read(&clusters.store));
+        if is_replaced? {
+            return Ok(Discovery { is_cluster_replaced: true, ..found });
         }
-        known.resolve_all(clusters, &selected, &mut found).await?;
+        known.resolve_all(clusters, &selected, &names?, &mut found).await?;
     }
     if found.topics.iter().any(|topic| known.topics.get(&topic.source.name).is_none_or(|old| !old.has_claim_of(topic)))
     {
@@ -108,6 +108,16 @@ pub(super) async fn discover(clusters: &Clusters, mut known: KnownTopics) -> Res
         }
     }
     Ok(Discovery { refused: known.refused, ..found })
+}
+
+/// Whether one of the addresses now belongs to a cluster with another id.
+async fn is_replaced(clusters: &Clusters) -> Result<bool, ClientError> {
+    for (client, id) in [(&clusters.source, &clusters.source_id), (&clusters.target, &clusters.target_id)] {
+        if client.admin().describe_cluster().await?.cluster_id != *id {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Replaces the stored reports whose source topic is missing.
@@ -133,9 +143,9 @@ impl KnownTopics {
         &mut self,
         clusters: &Clusters,
         selected: &[TopicListing],
+        names: &CopyNames,
         found: &mut Discovery,
     ) -> Result<(), CopyError> {
-        let names = CopyNames::read(&clusters.store).await?;
         let names: Vec<String> =
             selected.iter().map(|topic| names.copy_of(&self.config.selection, &topic.name)).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();

@@ -19,7 +19,7 @@ use crate::{
     backoff,
     config::MirrorConfig,
     health::HealthSlot,
-    store::{Store, StoreError, TOPIC, limit::follow_limit, separate_state},
+    store::{StateTopic, Store, StoreError, TOPIC, limit::follow_limit, separate_state},
 };
 
 /// How long a client retries a request before the mirror's own backoff takes over.
@@ -201,15 +201,19 @@ async fn connect_once(
 ) -> Result<Result<Clusters, MirrorError>, StoreError> {
     let (source, target) = (Client::connect_once(source.clone()).await?, Client::connect_once(target.clone()).await?);
     let source_id = source.admin().describe_cluster().await?.cluster_id;
-    let target_id = target.admin().describe_cluster().await?.cluster_id;
+    // Requests that do not depend on each other travel together, because a round trip to the target can take a second.
+    let admin = target.admin();
+    let (cluster, mirrors, topic) =
+        tokio::join!(admin.describe_cluster(), admin.describe_mirrors(&[TOPIC]), StateTopic::of(&target, prefix));
+    let target_id = cluster?.cluster_id;
     if source_id == target_id {
         return Ok(Err(MirrorError::SameCluster(source_id)));
     }
-    match target.admin().describe_mirrors(&[TOPIC]).await {
+    match mirrors {
         Err(error @ ClientError::UnsupportedVersion { .. }) => return Ok(Err(MirrorError::TargetUnsupported(error))),
         described => drop(described?),
     }
-    let store = Store::open(&target, prefix, &source_id).await?;
+    let store = Store::open_to_read(&target, topic?, &source_id).await?;
     Ok(Ok(Clusters {
         source,
         source_id,

@@ -36,8 +36,9 @@ impl StoreReader {
         partition: i32,
         source_cluster: Option<&str>,
     ) -> Result<Values, StoreError> {
-        let topic_id = describe_topic(target, topic.name()).await?.id;
-        let log = readable_offsets(target, topic.name(), partition, Isolation::ReadUncommitted).await?;
+        let offsets = readable_offsets(target, topic.name(), partition, Isolation::ReadUncommitted);
+        let (described, log) = tokio::try_join!(biased; describe_topic(target, topic.name()), offsets)?;
+        let topic_id = described.id;
         let connections_lost = target.other_connections_lost();
         let is_recent =
             self.read_at.is_some_and(|at| at.elapsed() < AGE_MAX) && connections_lost == self.connections_lost;

@@ -150,6 +150,15 @@ impl Store {
         Ok(Self::existing(target, topic, source_cluster))
     }
 
+    /// Like [`Self::open`], for a caller that reads next. A topic for a prefix that has values needs no preparation.
+    pub async fn open_to_read(target: &Client, topic: StateTopic, source_cluster: &str) -> Result<Self, StoreError> {
+        let store = Self::existing(target, topic, source_cluster);
+        if store.topic.prefix().is_none() || store.read().await?.is_empty() {
+            store.topic.prepare(target).await?;
+        }
+        Ok(store)
+    }
+
     /// Opens a store whose topic exists.
     pub fn existing(target: &Client, topic: StateTopic, source_cluster: &str) -> Self {
         Self::with_timeout(target, topic, source_cluster, ProducerConfig::default().delivery_timeout)

@@ -24,6 +24,7 @@ use crate::{
     overview::Uplink,
     packed::packed,
     site::{LOCAL_STEP_MAX, Readiness, STEP_MAX, Site},
+    unconfirmed::ask_ahead,
 };
 
 pub(crate) struct Edge {
@@ -165,11 +166,10 @@ impl Edge {
     pub(super) async fn open_broker(&self, address: String) -> Result<Wire> {
         let compresses =
             self.compresses.subscribe().wait_for(Option::is_some).await.is_ok_and(|known| *known == Some(true));
-        Ok(if compresses {
-            packed(self.open(&Request::PackedKafka(address)).await?.wire)
-        } else {
-            self.open(&Request::Kafka(address)).await?.wire
-        })
+        let (mux, _) = self.link.lock().clone().ok_or_else(|| temporary(LINK_IS_DOWN))?;
+        let request = if compresses { Request::PackedKafka(address) } else { Request::Kafka(address) };
+        let wire = ask_ahead(mux.open(None)?, encode(&request)).await?;
+        Ok(if compresses { packed(wire) } else { wire })
     }
 
     /// Opens a stream to a service through whichever broker holds the link.

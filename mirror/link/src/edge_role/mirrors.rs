@@ -167,7 +167,8 @@ fn core_config(edge: &Arc<Edge>, own: &ClientConfig) -> ClientConfig {
         let (edge, address) = (edge.clone(), if address == CORE { String::new() } else { address });
         async move { edge.open_broker(address).await.map_err(io::Error::other) }
     })
-    .through_own_broker();
+    .through_own_broker()
+    .for_own_requests();
     ClientConfig { client_id: own.client_id.clone(), connector, connect_timeout: STEP_MAX, ..ClientConfig::new([CORE]) }
         .with_environment(own.environment().clone())
 }
