@@ -49,6 +49,8 @@ pub struct ClusterConfig {
     pub lease_ms: u64,
     /// `tidemark.recovery.wait.ms`.
     pub recovery_wait: Option<Duration>,
+    /// Whether `replica.selector.class` sends clients to followers.
+    pub followers_serve_reads: bool,
 }
 
 impl ClusterConfig {
@@ -112,6 +114,7 @@ impl ClusterConfig {
             voters,
             tls,
             heartbeat_interval_ms,
+            followers_serve_reads: settings.rack_aware()?,
             loaded_members_max,
         }))
     }

@@ -44,8 +44,13 @@ pub(super) struct Header {
 impl Header {
     /// Builds the header for a body, which the caller must keep below 4 GiB.
     pub(super) fn of(form: Form, kind: u8, id: u64, body: &[Bytes]) -> Self {
+        Self::with_checksum(form, kind, id, body, None)
+    }
+
+    /// Like [`Self::of`], and reads the body only if its checksum is not known.
+    pub(super) fn with_checksum(form: Form, kind: u8, id: u64, body: &[Bytes], known: Option<u32>) -> Self {
         let body_len = body.iter().map(Bytes::len).sum();
-        let body_crc = body.iter().fold(0, |crc, part| checksum::append(crc, part));
+        let body_crc = known.unwrap_or_else(|| body.iter().fold(0, |crc, part| checksum::append(crc, part)));
         Self { body_len, kind, form, id, body_crc }
     }
 

@@ -17,7 +17,7 @@ use super::{
     close::Close,
     dial::Wire,
     error::{AdmissionError, CallError, REFUSAL_BYTES_MAX},
-    frame::{Form, Frame},
+    frame::{Form, Frame, Header},
     hello::{Envelope, Hello, HelloResponse},
     identity::Lane,
     metrics::ConnectionGuard,
@@ -249,7 +249,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OutboundConnection<S> {
         let Self { peer, writer, waiting, first_id, .. } = self;
         peer.take(cx, WRITE_AHEAD_BYTES.saturating_sub(writer.bytes()), |call| {
             let id = *first_id + waiting.len() as u64;
-            writer.push(Form::Call, call.kind, id, call.body);
+            writer.push_frame(Header::with_checksum(Form::Call, call.kind, id, &call.body, call.checksum), call.body);
             waiting.push_back(PendingCall { answered: Some(call.answered), sent_at: None, len: 0 });
         })
     }

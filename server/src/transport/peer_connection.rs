@@ -38,6 +38,8 @@ pub(super) type ResponseSender = oneshot::Sender<Result<Bytes, CallError>>;
 pub(super) struct QueuedCall {
     pub(super) kind: u8,
     pub(super) body: Vec<Bytes>,
+    /// The CRC-32C of the body, if the caller knows it.
+    pub(super) checksum: Option<u32>,
     pub(super) answered: ResponseSender,
 }
 

@@ -155,6 +155,18 @@ impl Transport {
         body: Vec<Bytes>,
         timeout: Duration,
     ) -> impl Future<Output = Result<Bytes, CallError>> + Send + 'static + use<> {
+        self.call_with_checksum(to, lane, kind, (body, None), timeout)
+    }
+
+    /// Like [`Self::call`], for a body whose CRC-32C may be known.
+    pub(crate) fn call_with_checksum(
+        &self,
+        to: i32,
+        lane: Lane,
+        kind: u8,
+        body: (Vec<Bytes>, Option<u32>),
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Bytes, CallError>> + Send + 'static + use<> {
         let deadline = Instant::now() + timeout;
         let queued = self.queue(to, lane, kind, body);
         let shared = self.shared.clone();
@@ -213,7 +225,7 @@ impl Transport {
         to: i32,
         lane: Lane,
         kind: u8,
-        body: Vec<Bytes>,
+        (body, checksum): (Vec<Bytes>, Option<u32>),
     ) -> Result<oneshot::Receiver<Result<Bytes, CallError>>, CallError> {
         self.shared.metrics.calls.increment();
         let (len, max) = (body.iter().map(Bytes::len).sum(), self.shared.config.frame_bytes_max);
@@ -225,7 +237,7 @@ impl Transport {
         let stopped = if peers.closed { CallError::Stopped } else { CallError::NoAddress(to) };
         let peer = lines.and_then(|lines| lines.iter().find(|peer| peer.lane == lane)).ok_or(stopped)?;
         let (answered, receiver) = oneshot::channel();
-        if peer.push(QueuedCall { kind, body, answered })? {
+        if peer.push(QueuedCall { kind, body, checksum, answered })? {
             tasks::spawn(TaskKind::Peer, outbound::run(peer.clone()));
         }
         Ok(receiver)

@@ -48,12 +48,15 @@ impl FrameWriter {
     }
 
     pub(super) fn push(&mut self, form: Form, kind: u8, id: u64, body: Vec<Bytes>) {
-        let header = Header::of(form, kind, id, &body);
+        self.push_frame(Header::of(form, kind, id, &body), body);
+    }
+
+    pub(super) fn push_frame(&mut self, header: Header, body: Vec<Bytes>) {
         let len = HEADER_BYTES + header.body_len;
         self.bytes += len;
         self.flushed = false;
         self.since.get_or_insert_with(Instant::now);
-        self.frames.push_back(OutgoingFrame { id, header: header.encode(), body, len });
+        self.frames.push_back(OutgoingFrame { id: header.id, header: header.encode(), body, len });
     }
 
     /// Writes until the queue is empty, and calls `sent` with the id and length of each completed frame.

@@ -177,6 +177,7 @@ impl Cluster {
         let sessions = SessionConfig {
             ticking: Some(METADATA_LOG),
             loaded_max: self.config.loaded_members_max,
+            followers_serve_reads: self.config.followers_serve_reads,
             random: self.random.clone(),
             liveness: transport.liveness().clone(),
         };

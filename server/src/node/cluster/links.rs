@@ -87,6 +87,17 @@ impl RaftTransport for Links {
         let called = self.transport.call(to.broker(), lane, Kind::Raft as u8, body, within);
         async move { called.await.map_err(|error| carrier_error(&error)) }.boxed()
     }
+
+    fn append(
+        &self,
+        to: NodeId,
+        body: Vec<Bytes>,
+        checksum: u32,
+    ) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        let (broker, body) = (to.broker(), (body, Some(checksum)));
+        let called = self.transport.call_with_checksum(broker, Lane::Append, Kind::Raft as u8, body, APPEND_WITHIN);
+        async move { called.await.map_err(|error| carrier_error(&error)) }.boxed()
+    }
 }
 
 fn carrier_error(error: &CallError) -> RaftTransportError {

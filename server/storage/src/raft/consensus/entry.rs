@@ -7,7 +7,10 @@ use openraft::{
     entry::{RaftEntry, RaftPayload},
     vote::leader_id_std::CommittedLeaderId,
 };
-use tidemark_record::{BatchHeader, HEADER_LEN};
+use tidemark_record::{
+    BatchHeader, HEADER_LEN,
+    batch::{CRC_START, PATCHED_LEN},
+};
 use tokio::sync::oneshot;
 
 use super::{
@@ -17,6 +20,7 @@ use super::{
 };
 use crate::{
     log::{ALONE, IndexedFrame, InternalKind, ManifestChange},
+    os::checksum,
     raft::{condition::AppendCondition, error::ReplicaError, replica::BatchPosition},
 };
 
@@ -153,6 +157,19 @@ pub fn names_members(frame: &[u8]) -> bool {
 }
 
 impl Frame {
+    /// Continues a CRC-32C over the frame. A batch from the leader's cache was verified when it arrived, so its own
+    /// checksum stands for its records. One from the disk is read, so that the follower can tell damage from a bad link.
+    pub fn extend_checksum(&self, crc: u32) -> u32 {
+        let crc = checksum::append(crc, &self.head);
+        let parts = self.bytes.split_at_checked(CRC_START - PATCHED_LEN).filter(|_| self.head.len() == PATCHED_LEN);
+        match parts {
+            Some((before @ &[.., a, b, c, d], covered)) => {
+                checksum::combine(checksum::append(crc, before), u32::from_be_bytes([a, b, c, d]), covered.len())
+            }
+            _ => checksum::append(crc, &self.bytes),
+        }
+    }
+
     /// Creates a frame from its header and bytes. For a batch, `bytes` may be empty.
     pub fn new(header: &BatchHeader, bytes: Bytes) -> Self {
         let effect = match (header.is_internal(), header.is_control()) {

@@ -155,7 +155,13 @@ impl RaftGroups {
         Self::with_sessions(
             transport,
             timing,
-            SessionConfig { ticking: None, loaded_max: usize::MAX, random: Random::os(), liveness: Default::default() },
+            SessionConfig {
+                ticking: None,
+                loaded_max: usize::MAX,
+                followers_serve_reads: false,
+                random: Random::os(),
+                liveness: Default::default(),
+            },
         )
     }
 

@@ -36,7 +36,10 @@ use super::{
     snapshot::SnapshotMeta,
     transfer::FILES_MAX,
 };
-use crate::raft::{node_id::NodeId, storage::directory::ReplicaKey};
+use crate::{
+    os::checksum,
+    raft::{node_id::NodeId, storage::directory::ReplicaKey},
+};
 
 /// The maximum number of entries accepted in one append. openraft sends fewer.
 const ENTRIES_MAX: u32 = 65_536;
@@ -165,21 +168,22 @@ impl Head {
     }
 }
 
-/// Encodes an append request without copying the frames.
-pub(super) fn append(head: Head, request: AppendEntriesRequest<RaftTypes>) -> Vec<Bytes> {
+/// Encodes an append request without copying the frames, and returns it with its CRC-32C.
+pub(super) fn append(head: Head, request: AppendEntriesRequest<RaftTypes>) -> (Vec<Bytes>, u32) {
     let mut out = head.encode(64);
     put_vote(&mut out, &request.vote);
     put_log_id(&mut out, request.prev_log_id.as_ref());
     put_log_id(&mut out, request.leader_commit.as_ref());
     out.put_u32(request.entries.len() as u32);
-    let mut parts = Vec::with_capacity(1 + request.entries.len());
+    let (mut parts, mut crc) = (Vec::with_capacity(1 + 2 * request.entries.len()), checksum::crc32c(&out));
     parts.push(out.freeze());
     for entry in request.entries {
         if let Payload::Frame(frame) = entry.payload {
+            crc = frame.extend_checksum(crc);
             parts.extend([frame.head, frame.bytes].into_iter().filter(|part| !part.is_empty()));
         }
     }
-    parts
+    (parts, crc)
 }
 
 /// Decodes an append request and verifies the length and checksum of every frame.

@@ -20,6 +20,7 @@ mod append;
 mod batch_cache;
 mod catch_up_limits;
 mod caught_up;
+mod commit_notices;
 mod config;
 mod confirm;
 mod convert;

@@ -25,6 +25,7 @@ use openraft::{
 
 use super::{
     catch_up_limits::CatchUpLimits,
+    commit_notices::deferred,
     config::{LogId, RaftTypes, Vote},
     groups::{RaftGroup, RaftGroups},
     message::{self, BeginResponse, Chunk, Head, Kind, MalformedMessage, SnapshotStart},
@@ -92,6 +93,13 @@ impl Peer {
         Head { key: self.key, kind, to: self.target }
     }
 
+    /// Returns how long a new commit index may wait, unless it must be sent at once.
+    fn commit_notice_due(&self) -> Option<tokio::time::Instant> {
+        let group = self.group.upgrade()?;
+        (group.is_watched() && !group.sessions.config.followers_serve_reads)
+            .then(|| group.sessions.end_of(group.timing.session_interval()))
+    }
+
     /// Returns the rate to which an operator has limited this member's catching up.
     pub(super) fn throttled_rate(&self) -> Option<f64> {
         self.copies.throttle.rate(self.key, self.target.broker())
@@ -153,8 +161,8 @@ impl Peer {
     ) -> impl Future<Output = RpcResult<AppendResult<RaftTypes>>> + Send + 'static + use<> {
         let before = request.prev_log_id;
         let last: Option<LogId> = request.entries.last().map(openraft::entry::RaftEntry::log_id).or(before);
-        let response =
-            self.transport.call(self.target, Lane::Append, message::append(self.head(Kind::Append), request));
+        let (body, checksum) = message::append(self.head(Kind::Append), request);
+        let response = self.transport.append(self.target, body, checksum);
         let (group, broker) = (self.group.clone(), self.target.broker());
         response.map(move |response| {
             if let Some(group) = response.is_err().then(|| group.upgrade()).flatten() {
@@ -199,6 +207,7 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {
         let peer: &'s Self = self;
+        let input = deferred(input, move || peer.commit_notice_due());
         let responses = input.then(move |request| peer.clone().send_in_turn(request)).buffered(APPENDS_AT_ONCE);
         // End the stream at the first failure, so that later responses are not matched with the wrong requests.
         let until_failure = stream::unfold(Some(Box::pin(responses)), |responses| async move {

@@ -62,6 +62,8 @@ pub struct SessionConfig {
     pub ticking: Option<ReplicaKey>,
     /// With more loaded instances than this, they are unloaded as soon as they are idle.
     pub loaded_max: usize,
+    /// Whether clients are sent to followers, which then must learn of each commit at once.
+    pub followers_serve_reads: bool,
     pub random: Random,
     pub liveness: Liveness,
 }
@@ -83,6 +85,7 @@ pub(super) struct Sessions {
     /// The instances that were unloaded since memory was last returned.
     untrimmed: AtomicUsize,
     storage: OnceLock<Weak<Shared>>,
+    created: Instant,
 }
 
 /// The session with one other broker.
@@ -113,7 +116,14 @@ impl Sessions {
             loaded,
             untrimmed,
             storage,
+            created: Instant::now(),
         }
+    }
+
+    /// Returns when the current interval ends. All groups get the same time, so their messages share a write.
+    pub fn end_of(&self, interval: Duration) -> Instant {
+        let intervals = self.created.elapsed().div_duration_f64(interval).floor();
+        self.created + interval.mul_f64(intervals + 1.0)
     }
 
     /// Returns the id of the session with a broker, if there is one.

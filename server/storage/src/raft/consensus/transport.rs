@@ -23,6 +23,17 @@ pub trait RaftTransport: Send + Sync + 'static {
     /// The call must fail soon if the broker neither reads nor responds, because a hung member would prevent the others
     /// from purging their logs. A slow link is not an error, no matter how much data is queued.
     fn call(&self, to: NodeId, lane: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>>;
+
+    /// Like [`Self::call`] on [`Lane::Append`], for a body whose CRC-32C is known.
+    #[doc(hidden)]
+    fn append(
+        &self,
+        to: NodeId,
+        body: Vec<Bytes>,
+        _checksum: u32,
+    ) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        self.call(to, Lane::Append, body)
+    }
 }
 
 /// Why no response arrived. The peer may still have processed the request.

@@ -133,6 +133,16 @@ struct Wire {
 }
 
 impl RaftTransport for Wire {
+    fn append(
+        &self,
+        to: NodeId,
+        body: Vec<Bytes>,
+        checksum: u32,
+    ) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
+        assert_eq!(checksum, crate::os::checksum::crc32c(&body.concat()));
+        self.call(to, Lane::Append, body)
+    }
+
     fn call(&self, to: NodeId, _: Lane, body: Vec<Bytes>) -> BoxFuture<'static, Result<Bytes, RaftTransportError>> {
         let gone = || std::future::ready(Err(RaftTransportError::Unreachable("cut".to_owned()))).boxed();
         let (own, to) = (self.own, to.broker());
@@ -176,7 +186,7 @@ fn without_commit(body: Vec<Bytes>) -> Vec<Bytes> {
     }
     let mut request = message::read_append(&mut fields).unwrap();
     request.leader_commit = None;
-    message::append(head, request)
+    message::append(head, request).0
 }
 
 /// The events that a replica has reported to its listener.
@@ -266,8 +276,13 @@ impl Cluster {
     pub async fn run(&mut self, broker: i32, storage: Arc<Storage>, replica: Arc<Replica>) {
         let alive = Arc::new(AtomicBool::new(true));
         let wire = Arc::new(Wire { own: broker, alive: Arc::clone(&alive), net: Arc::downgrade(&self.net) });
-        let sessions =
-            SessionConfig { ticking: None, loaded_max: 0, random: Random::os(), liveness: Default::default() };
+        let sessions = SessionConfig {
+            ticking: None,
+            loaded_max: 0,
+            followers_serve_reads: false,
+            random: Random::os(),
+            liveness: Default::default(),
+        };
         let groups = RaftGroups::with_sessions(wire, TIMING, sessions).unwrap();
         let heard =
             RecordingListener { high_watermark: watch::Sender::new(replica.high_watermark()), roles: Mutex::default() };

@@ -62,7 +62,7 @@ async fn hostile_requests_change_nothing() {
             entries: Vec::new(),
             leader_commit: None,
         };
-        let mut body = message::append(head(Kind::Append, node(1)), request).concat();
+        let mut body = message::append(head(Kind::Append, node(1)), request).0.concat();
         let at = body.len() - 4;
         body[at..].copy_from_slice(&count.to_be_bytes());
         body.extend_from_slice(frame);
