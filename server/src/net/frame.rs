@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{close::Close, config::NetConfig};
 use crate::os::{
     budget::{Budget, Charge},
+    buffers,
     network::Stream,
 };
 
@@ -98,7 +99,8 @@ impl FrameReader {
                 // Release the previous charge first, or two connections could deadlock on each other's memory.
                 self.charge = None;
                 self.charge = Some(budget.charge(whole).await);
-                self.buf.reserve(whole - self.buf.len());
+                let start = std::mem::replace(&mut self.buf, buffers::with_capacity(whole));
+                self.buf.extend_from_slice(&start);
                 // Time spent waiting for memory does not count against the peer.
                 self.started = Some(Instant::now());
             }
@@ -212,7 +214,10 @@ impl FrameReader {
                 None
             }
             // A handler holds a slice, so the memory stays charged until the response is sent.
-            Err(_) => charge,
+            Err(shared) => {
+                buffers::reuse_later(&shared);
+                charge
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::os::{
     budget::{Budget, Charge},
-    checksum,
+    buffers, checksum,
 };
 
 pub(super) const CHUNK_BYTES: usize = 32 * 1024;
@@ -106,7 +106,7 @@ impl FrameReader {
     }
 
     fn move_into(&mut self, bytes: usize) {
-        let mut new = BytesMut::with_capacity(bytes);
+        let mut new = buffers::with_capacity(bytes);
         new.extend_from_slice(&self.buf);
         self.buf = new;
     }
@@ -122,7 +122,13 @@ impl FrameReader {
             Memory::Own(charge) => Some(charge),
             Memory::Chunk | Memory::Requested(_) => None,
         };
-        Ok(Frame { header, body: body.freeze(), charge })
+        let body = body.freeze();
+        if charge.is_some() {
+            // Nothing was read past the end of this frame.
+            self.buf = BytesMut::new();
+            buffers::reuse_later(&body);
+        }
+        Ok(Frame { header, body, charge })
     }
 
     /// Returns the time by which the current frame must make progress.

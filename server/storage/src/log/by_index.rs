@@ -10,7 +10,7 @@ use super::{
     segment::Segment,
     walk::{FrameWalk, WalkedFrame},
 };
-use crate::os::cached;
+use crate::os::{buffers, cached};
 
 /// A frame with its Raft index.
 #[derive(Debug, Clone)]
@@ -172,10 +172,12 @@ impl Log {
         }
         let whole = match (what, found.first(), found.last()) {
             (FrameBytes::Whole(_), Some((_, first)), Some((_, last))) => {
-                let mut bytes = vec![0; (last.end() - first.position) as usize];
+                let mut bytes = buffers::to_overwrite((last.end() - first.position) as usize);
                 let file = segment.file(disk, dir)?;
                 at(&segment.path(dir), cached::read_exact(&file, &mut bytes, first.position))?;
-                Some((first.position, Bytes::from(bytes)))
+                let bytes = bytes.freeze();
+                buffers::reuse_later(&bytes);
+                Some((first.position, bytes))
             }
             _ => None,
         };

@@ -45,14 +45,13 @@ pub fn keep_within(limit: Limit) {
         let release = || {
             loop {
                 let began = Instant::now();
+                super::buffers::release();
                 release_unused();
                 let (pause, time_share) = if is_scarce() { RELEASE_WHILE_SCARCE } else { RELEASE };
                 std::thread::sleep(pause.max(began.elapsed() * time_share).min(RELEASE_PAUSE_MAX));
             }
         };
-        if cfg!(target_env = "gnu")
-            && let Err(error) = std::thread::Builder::new().name("memory".to_owned()).spawn(release)
-        {
+        if let Err(error) = std::thread::Builder::new().name("memory".to_owned()).spawn(release) {
             tracing::warn!(%error, "the broker cannot start the thread that gives unused memory back");
         }
     });

@@ -6,6 +6,8 @@ pub mod blocking;
 pub mod boot;
 pub mod budget;
 #[doc(hidden)]
+pub mod buffers;
+#[doc(hidden)]
 pub mod cached;
 pub mod checksum;
 pub mod clock;
