@@ -126,7 +126,8 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
     let image = context.broker.controller.image();
     let near = context.broker.config.rack_aware && version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
     let requester = (replica_id.0, near.then_some(&*request.rack_id));
-    let sources = open.wanted.iter().map(|wanted| Source::of(context, &image, wanted, requester)).collect();
+    let sources =
+        by_topic(&open.wanted).flat_map(|wanted| Source::of_topic(context, &image, wanted, requester)).collect();
     let limits = Limits::of(&request, version);
     let fetch = Fetch { context: context.clone(), open, sources, limits };
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(WAIT_MAX);
@@ -138,6 +139,11 @@ pub(in crate::api) fn handle(context: &RequestContext, mut request: FetchRequest
         }
         fetch.wait(read, now + wait).await
     })
+}
+
+/// Splits the partitions into runs of one topic, so that each needs only one lookup and one check of the permission.
+fn by_topic(wanted: &[RequestedPartition]) -> impl Iterator<Item = &[RequestedPartition]> {
+    wanted.chunk_by(|one, next| (&one.topic, &one.known_name) == (&next.topic, &next.known_name))
 }
 
 fn wanted(request: &FetchRequest, by_id: bool) -> Vec<RequestedPartition> {
@@ -284,15 +290,18 @@ impl Fetch {
             return;
         }
         let image = self.context.broker.controller.image();
-        for (wanted, source) in self.open.wanted.iter().zip(&mut self.sources) {
-            let name = match &wanted.topic {
+        let mut sources = &mut self.sources[..];
+        for wanted in by_topic(&self.open.wanted) {
+            let name = match &wanted[0].topic {
                 TopicKey::Name(name) => Some(&**name),
                 TopicKey::Id(id) => image.topic_by_id(*id).map(|topic| topic.name.as_str()),
             };
-            if let (Source::Here(_), Some(name)) = (&source, name)
+            let own = sources.split_off_mut(..wanted.len()).unwrap_or_default();
+            let mut served = own.iter_mut().filter(|source| matches!(source, Source::Here(_))).peekable();
+            if let (Some(_), Some(name)) = (served.peek(), name)
                 && let Err(denial) = self.context.authorize_topic(Operation::Read, name)
             {
-                *source = Source::Refused(denial);
+                served.for_each(|source| *source = Source::Refused(denial));
             }
         }
     }

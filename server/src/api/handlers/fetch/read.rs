@@ -19,7 +19,7 @@ use crate::{
         fetch_session::{RequestedPartition, TopicKey},
         partition_lookup::{epoch_end, leader_of, partition_of},
     },
-    metadata::{Format, Image, Operation},
+    metadata::{Format, Image, Operation, Topic},
     os::cached::when_cached,
     partition::{
         FetchError, FetchParams, FetchResult, FetchedRecords, Partition, RecordSlice,
@@ -86,12 +86,14 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) fn of(
+    /// Looks up some partitions of one topic. There must be at least one.
+    pub(super) fn of_topic(
         context: &RequestContext,
         image: &Image,
-        wanted: &RequestedPartition,
-        (replica_id, rack): (i32, Option<&str>),
-    ) -> Self {
+        partitions: &[RequestedPartition],
+        requester @ (replica_id, _): (i32, Option<&str>),
+    ) -> impl Iterator<Item = Self> {
+        let wanted = &partitions[0];
         let topic = match &wanted.topic {
             TopicKey::Name(name) => image.topic(name),
             TopicKey::Id(id) => image.topic_by_id(*id),
@@ -104,9 +106,18 @@ impl Source {
             0.. => context.authorize_cluster(Operation::ClusterAction),
             _ => name.map_or(Ok(()), |name| context.authorize_topic(Operation::Read, name)),
         };
-        if authorized.is_err() {
-            return Self::Unknown(ResponseError::TopicAuthorizationFailed);
-        }
+        partitions.iter().map(move |wanted| match authorized {
+            Ok(()) => Self::of(context, (image, topic), wanted, requester),
+            Err(_) => Self::Unknown(ResponseError::TopicAuthorizationFailed),
+        })
+    }
+
+    fn of(
+        context: &RequestContext,
+        (image, topic): (&Image, Option<&Arc<Topic>>),
+        wanted: &RequestedPartition,
+        (replica_id, rack): (i32, Option<&str>),
+    ) -> Self {
         let broker = &*context.broker;
         if topic.is_none() && matches!(wanted.topic, TopicKey::Id(_)) {
             // An id that was valid when the session began is stale rather than unknown.
