@@ -13,7 +13,7 @@ use tidemark_client::{
     },
 };
 use tidemark_link::{ErrorKind, Operator};
-use tidemark_operations::health::{ClusterState, Concern, PartitionState};
+use tidemark_operations::health::{ClusterState, Concern, Overview, PartitionState};
 
 use super::target::{Target, WHY_HIDDEN};
 use crate::{
@@ -69,7 +69,13 @@ pub(crate) struct Status {
 impl Status {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let client = self.target.client().await?;
-        let state = ClusterState::settled(&client.admin(), &client.with_own_connections().admin()).await?;
+        let (admin, forwarding) = (client.admin(), client.with_own_connections().admin());
+        let overview = if self.check { Overview::query(&admin, &forwarding).await } else { None };
+        // The note about single replicas names their topics.
+        let state = match overview.filter(|one| self.json || !one.has_single_replicas || one.state.brokers.len() == 1) {
+            Some(overview) => overview.state,
+            None => ClusterState::settled(&admin, &forwarding).await?,
+        };
         if !self.json {
             note_single_replicas(&state);
             state.notes().iter().for_each(|note| output::note(&format!("note: {note}")));

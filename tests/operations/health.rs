@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use harness::{Broker, http::Http, until};
+use harness::{Broker, eventually, http::Http, until, wait::TIMEOUT};
+use serde_json::Value;
 
 use super::setup::*;
 use crate::{brokers::ThreeBrokers, mqtt::setup::metric};
@@ -36,6 +37,37 @@ fn a_lost_broker_shows_in_the_check_and_the_metrics_while_the_others_stay_ready(
     until("the last broker is out of service", || !is_ready(three.broker(1)));
     three.start_again(&[2, 3]);
     until("all is well", || cli(three.broker(1), CHECK).code == Some(0) && three.all_running().all(is_ready));
+}
+
+/// Returns how many requests of a kind the running brokers have answered.
+fn requests(three: &ThreeBrokers, api: &str) -> u64 {
+    let pages = String::from_iter(three.all_running().map(Broker::metrics));
+    let counted = pages.lines().filter(|line| line.starts_with("tidemark_requests_total") && line.contains(api));
+    counted.filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok()).sum()
+}
+
+#[test]
+fn a_healthy_cluster_is_checked_without_a_list_of_its_partitions_and_a_move_still_shows() {
+    let three = ThreeBrokers::start_with(|_, options| options.http());
+    cli(three.broker(1), "topic create t --partitions 5 --replication-factor 2").success();
+    let summary = || Http::open(three.broker(2)).get("/v1/admin/cluster").json();
+    let quick_summary = || {
+        let (lists, summary) = (requests(&three, "DescribeLogDirs"), summary());
+        (requests(&three, "DescribeLogDirs") == lists).then_some(summary)
+    };
+    let total = |summary: &Value, pointer| -> u64 {
+        summary["brokers"].as_array().unwrap().iter().map(|one| one.pointer(pointer).unwrap().as_u64().unwrap()).sum()
+    };
+    let empty = eventually("the brokers sum their partitions up", TIMEOUT, quick_summary);
+    assert_eq!((&empty["partitions"], total(&empty, "/leads"), total(&empty, "/holds")), (&5.into(), 5, 10));
+    fill(three.broker(1), "t", 50);
+    until("the size is current", || quick_summary().is_some_and(|full| total(&full, "/disk/log_bytes") > 1_000_000));
+
+    let replicas = three.partitions("t")[0]["replicas"].take();
+    let other = (1..=3).find(|id| !replicas.as_array().unwrap().contains(&(*id).into())).unwrap();
+    cli(three.broker(1), "cluster config set tidemark.move.throttled.rate=1000").success();
+    cli(three.broker(1), &format!("partition move t 0 --to {other} --no-wait")).success();
+    until("the move shows", || summary()["moving"] == 1);
 }
 
 #[test]

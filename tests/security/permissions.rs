@@ -34,6 +34,7 @@ use tidemark_messages::{
     repair::ManageRepairRequest,
     store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
     table::{AlterTableRequest, DescribeTablesRequest, LoadTableRequest},
+    totals::SumUpPartitionsRequest,
 };
 use uuid::Uuid;
 
@@ -98,6 +99,7 @@ pub fn own_cases(admin: &mut Connection) -> Vec<Case> {
             .needs(ALTER, (2, "service.other.hmi")),
         case::<DescribeReadinessRequest>(|_, _| {}),
         case::<DescribeBrokerRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
+        case::<SumUpPartitionsRequest>(|request, _| request.broker_id = 1).needs(DESCRIBE, CLUSTER),
     ];
     cases.extend(queue_cases(copy_id));
     cases.extend(administrators_cases());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{http::Method, response::IntoResponse};
 use futures_util::FutureExt;
 use serde_json::{Value, json};
-use tidemark_operations::health::ClusterState;
+use tidemark_operations::health::{ClusterState, Overview};
 
 use super::{
     access,
@@ -138,7 +138,11 @@ fn session(Call { bridge, .. }: &Call) -> Value {
 }
 
 async fn cluster(call: &Call) -> Result<Value, Problem> {
-    match ClusterState::query(&call.bridge.session.client.admin(), &call.admin).await? {
+    let admin = call.bridge.session.client.admin();
+    if let Some(overview) = Overview::query(&admin, &call.admin).await {
+        return Ok(overview.summary());
+    }
+    match ClusterState::query(&admin, &call.admin).await? {
         state if state.is_denied => {
             Err(Problem::new(Kind::Forbidden, "this needs the permission Describe on the cluster"))
         }

@@ -11,3 +11,5 @@ pub mod repair;
 pub mod store_upkeep;
 #[doc(hidden)]
 pub mod table;
+#[doc(hidden)]
+pub mod totals;

@@ -17,7 +17,7 @@ use tidemark_devices::DeviceService;
 use tidemark_export::reading::remote;
 use tidemark_link::{BrokerView, Caller, ClusterView, Host, Limits, RightsOfEdge, TopicView, Wire, settings::Applier};
 use tidemark_mirror::CommandLedger;
-use tidemark_operations::health::ClusterState;
+use tidemark_operations::health::{ClusterState, Overview};
 use tidemark_server::{
     api::ForwardedPort,
     auth::{Principal, audit},
@@ -238,12 +238,13 @@ impl Host for LinkHost {
     fn check(&self) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async {
             let Some(client) = self.probe.client().await else { return Vec::new() };
-            match ClusterState::settled(
-                &client.admin(),
-                self.forwarding.get_or_init(|| client.with_own_connections().admin()),
-            )
-            .await
-            {
+            let (admin, forwarding) =
+                (client.admin(), self.forwarding.get_or_init(|| client.with_own_connections().admin()));
+            let state = match Overview::query(&admin, forwarding).await {
+                Some(overview) => Ok(overview.state),
+                None => ClusterState::settled(&admin, forwarding).await,
+            };
+            match state {
                 Ok(state) => state
                     .concerns()
                     .into_iter()

@@ -31,6 +31,7 @@ use tidemark_messages::{
     repair::ManageRepairRequest,
     store_upkeep::{NoteDamageRequest, SurveyStoreRequest},
     table::{AlterTableRequest, DescribeTablesRequest, LoadTableRequest},
+    totals::SumUpPartitionsRequest,
 };
 use tidemark_wire::{
     append::{ConditionalAppendRequest, DescribeReadinessRequest, DescribeSequenceRequest, IdempotentAppendRequest},
@@ -88,8 +89,9 @@ use super::{
         read_set_aside, receive_records, redrive_records, release_partitions, remove_raft_voter, report_mirrored,
         restore_append, restore_slices, restore_topic, sasl_authenticate, sasl_handshake, settle_records,
         share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat, skip_sequence,
-        streams_group_describe, streams_group_heartbeat, survey_queues, survey_store, sync_group, txn_offset_commit,
-        unregister_broker, update_features, update_queue_state, update_queue_transaction, write_txn_markers,
+        streams_group_describe, streams_group_heartbeat, sum_up_partitions, survey_queues, survey_store, sync_group,
+        txn_offset_commit, unregister_broker, update_features, update_queue_state, update_queue_transaction,
+        write_txn_markers,
     },
     header::{FixedHeader, take_client_id},
     refusal::Refusal,
@@ -344,6 +346,7 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),
     api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
     api!(DescribeBroker, describe_broker, DescribeBrokerRequest),
+    api!(SumUpPartitions, sum_up_partitions, SumUpPartitionsRequest),
     api!(DescribeCopyHistory, describe_copy_history, DescribeCopyHistoryRequest),
     api!(CompareStamps, compare_stamps, CompareStampsRequest),
     api!(SkipSequence, skip_sequence, SkipSequenceRequest),
@@ -555,6 +558,10 @@ impl Dispatcher {
     /// Returns this broker's view of itself.
     pub(crate) fn liveness(&self) -> &crate::liveness::Liveness {
         self.broker.controller.liveness()
+    }
+
+    pub(crate) fn replay_pace(&self) -> &crate::os::replay_pace::ReplayPace {
+        self.broker.partitions.replay_pace()
     }
 
     /// The dynamic value of a broker setting, if it has one.

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use tidemark_messages::totals::SumUpPartitionsResponse;
 use tidemark_system::Mutex;
 use tidemark_wire::{
     broker::{BrokerProblem, kind},
@@ -14,13 +15,19 @@ use tidemark_wire::{
 };
 
 use super::BrokerServices;
+use crate::partition::ScanCache;
 
 /// The list of problems names no more losses.
 const LOSSES_SHOWN_MAX: usize = 20;
 
-/// The parts outside the broker. A part reports until it is dropped.
+/// The parts outside the broker, and the last looks at its partitions.
 #[derive(Default)]
-pub struct HealthSources(Mutex<Vec<Weak<dyn HealthSource>>>);
+pub struct HealthSources {
+    /// A part reports until it is dropped.
+    parts: Mutex<Vec<Weak<dyn HealthSource>>>,
+    pub(super) readiness: ScanCache<()>,
+    pub(super) totals: ScanCache<SumUpPartitionsResponse>,
+}
 
 impl fmt::Debug for HealthSources {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -30,13 +37,13 @@ impl fmt::Debug for HealthSources {
 
 impl HealthSources {
     pub(crate) fn add(&self, source: Weak<dyn HealthSource>) {
-        self.0.lock().push(source);
+        self.parts.lock().push(source);
     }
 }
 
 impl BrokerServices {
     fn ask_sources<T>(&self, ask: fn(&dyn HealthSource) -> Vec<T>) -> Vec<T> {
-        let added: Vec<Arc<_>> = self.health.0.lock().iter().filter_map(Weak::upgrade).collect();
+        let added: Vec<Arc<_>> = self.health.parts.lock().iter().filter_map(Weak::upgrade).collect();
         let own: [&dyn HealthSource; 4] =
             [&super::recovery::RecoveryHealth(self), &super::routes::RouteHealth(self), &*self.queues, &self.jobs];
         own.into_iter().chain(added.iter().map(|source| &**source as _)).flat_map(ask).collect()

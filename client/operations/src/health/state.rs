@@ -219,7 +219,7 @@ impl ClusterState {
         }
     }
 
-    fn add_quorum(&mut self, quorum: &QuorumDescription) {
+    pub(super) fn add_quorum(&mut self, quorum: &QuorumDescription) {
         // A Metadata response may name a broker that only forwards requests.
         self.controller = quorum.leader_id;
         let mut silent = 0;

@@ -91,6 +91,7 @@ pub(in crate::api) fn handle(context: &RequestContext, request: DescribeClusterR
                     &tidemark_messages::repair::VERSIONS,
                     &tidemark_messages::access::VERSIONS,
                     &tidemark_messages::table::VERSIONS,
+                    &tidemark_messages::totals::VERSIONS,
                     &tidemark_wire::continuation::VERSIONS,
                     &tidemark_wire::progress::VERSIONS,
                 ]

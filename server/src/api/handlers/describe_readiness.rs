@@ -10,11 +10,12 @@ use tidemark_wire::{
 
 use crate::{
     api::{
-        context::RequestContext,
+        context::{BrokerServices, RequestContext},
         error_code::{ErrorCode, NONE},
         reply::HandlerAction,
         topic::describe,
     },
+    metadata::Image,
     partition::AckLevel,
 };
 
@@ -30,16 +31,26 @@ pub(in crate::api) fn handle(
 
 fn check(context: &RequestContext, acks: i16) -> Result<(), ResponseError> {
     let acks = AckLevel::from_acks(acks).ok_or(ResponseError::InvalidRequiredAcks)?;
+    let (broker, image) = (&*context.broker, context.broker.controller.image());
+    let scan = || check_partitions(broker, &image, acks).map(|()| ((), u64::MAX));
+    if acks == AckLevel::All {
+        broker.partitions.scan_if_changed(&broker.health.readiness, &image, scan)?;
+    } else {
+        scan()?;
+    }
+    broker.partitions.check_disk().map_err(|error| error.response_error())
+}
+
+fn check_partitions(broker: &BrokerServices, image: &Image, acks: AckLevel) -> Result<(), ResponseError> {
     // The client may lack the permission to see these topics in its own metadata.
-    let image = context.broker.controller.image();
     for topic in image.topics().filter(|topic| !is_coordinated(&topic.name)) {
         let mut partitions = (0..).zip(topic.partitions.iter());
-        if partitions.any(|(index, info)| describe(&context.broker, &image, (topic.id, index), info).leader.is_none()) {
+        if partitions.any(|(index, info)| describe(broker, image, (topic.id, index), info).leader.is_none()) {
             return Err(ResponseError::LeaderNotAvailable);
         }
     }
     if image.restore().is_loading() {
         return Err(ResponseError::NotLeaderOrFollower);
     }
-    context.broker.partitions.check_writable(acks).map_err(|error| error.response_error())
+    broker.partitions.check_writable(acks).map_err(|error| error.response_error())
 }

@@ -116,6 +116,7 @@ pub(super) mod share_group_heartbeat;
 pub(super) mod skip_sequence;
 pub(super) mod streams_group_describe;
 pub(super) mod streams_group_heartbeat;
+pub(super) mod sum_up_partitions;
 pub(super) mod survey_queues;
 pub(super) mod survey_store;
 pub(super) mod sync_group;

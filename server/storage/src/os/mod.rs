@@ -22,6 +22,8 @@ pub mod network;
 pub mod planted;
 pub mod platform;
 pub mod random;
+#[doc(hidden)]
+pub mod replay_pace;
 #[cfg(feature = "test-hooks")]
 #[doc(hidden)]
 pub mod test_hooks;

@@ -52,8 +52,7 @@ impl Partitions {
     /// # Errors
     /// The error that an append would get.
     pub fn check_writable(&self, acks: AckLevel) -> Result<(), AppendError> {
-        // The metadata log is on the same disk, and exists before the first topic does.
-        self.metadata_log().replica.check_free_space(1)?;
+        self.check_disk()?;
         for partition in self.all().iter().filter(|partition| partition.role().leads()) {
             partition.replica.with_log(|_| ())?;
             partition.check_writable(acks, 0)?;
@@ -61,6 +60,16 @@ impl Partitions {
             partition.check_in_sync(replicas / 2 + 1)?;
         }
         Ok(())
+    }
+
+    /// Checks that the disk has space.
+    ///
+    /// # Errors
+    /// The error that an append would get.
+    #[doc(hidden)]
+    pub fn check_disk(&self) -> Result<(), AppendError> {
+        // The metadata log is on the same disk, and exists before the first topic does.
+        Ok(self.metadata_log().replica.check_free_space(1)?)
     }
 }
 

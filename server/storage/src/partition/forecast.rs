@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use tidemark_system::Mutex;
 use tokio::time::Instant;
 
-use super::{Partition, Partitions};
+use super::{Partition, Partitions, ScanCache};
 use crate::raft::ReplicaKey;
 
 /// A sample is taken this often, and the last two are kept.
@@ -39,7 +39,10 @@ struct Sample {
 
 /// The older sample and the newer one.
 #[derive(Debug, Default)]
-pub(super) struct Samples(Mutex<Vec<Sample>>);
+pub(super) struct Samples(Mutex<Vec<Sample>>, ScanCache<Forecasts>);
+
+/// The forecast for all partitions, and that for those whose history does not give way.
+type Forecasts = [Option<Forecast>; 2];
 
 #[derive(Debug, Clone, Copy)]
 struct Growth {
@@ -112,12 +115,27 @@ impl Partitions {
     /// refused.
     #[doc(hidden)]
     pub fn disk_full_in(&self) -> Option<Duration> {
-        Some(self.forecast(|partition| self.deleted_early() == 0 || !partition.gives_way())?.full_in)
+        Some(self.forecasts()[usize::from(self.deleted_early() > 0)]?.full_in)
+    }
+
+    /// Returns when the disk will refuse records, although all history has given way that may.
+    pub(super) fn forecast_of_refusal(&self) -> Option<Forecast> {
+        self.forecasts()[1]
+    }
+
+    fn forecasts(&self) -> Forecasts {
+        let scan = || {
+            let now = self.sample();
+            let all = [self.forecast(&now, |_| true), self.forecast(&now, |partition| !partition.gives_way())];
+            Ok::<_, std::convert::Infallible>((all, self.free_space().free_bytes() / 100))
+        };
+        let Ok(all) = self.scan_if_changed(&self.samples.1, &self.set_aside.image.load_full(), scan);
+        all
     }
 
     /// Returns `None` if the disk does not fill up. Only the partitions for which `counts` is true grow.
-    pub(super) fn forecast(&self, counts: impl Fn(&Partition) -> bool) -> Option<Forecast> {
-        let (now, samples) = (self.sample(), self.samples.0.lock());
+    fn forecast(&self, now: &Sample, counts: impl Fn(&Partition) -> bool) -> Option<Forecast> {
+        let samples = self.samples.0.lock();
         let first = samples.first()?;
         let observed = Some(now.at - first.at).filter(|observed| *observed >= OBSERVED_MIN)?;
         let rate = |before: u64, now: u64| now.saturating_sub(before) as f64 / observed.as_secs_f64();

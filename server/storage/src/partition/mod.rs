@@ -52,6 +52,7 @@ mod reassignment;
 mod resolve;
 mod restored;
 mod retention;
+mod scan_cache;
 #[doc(hidden)]
 pub mod search;
 mod settings;
@@ -78,6 +79,8 @@ pub use offsets::{FoundOffset, OffsetError, OffsetSpec};
 pub use partition::{Partition, ProducerDescription};
 pub use partitions::{LogDir, METADATA_LOG, PartitionSize, Partitions, PartitionsConfig};
 pub use queue_hold::{FullHold, QueueNeed};
+#[doc(hidden)]
+pub use scan_cache::ScanCache;
 pub use settings::{CompressionSetting, PartitionSettings};
 pub use tiered::TierSettings;
 pub use validate::RecordErrors;

@@ -276,6 +276,7 @@ impl Partitions {
     /// treated as absent until a retry succeeds.
     pub fn apply(&self, old: &Image, new: &Image) {
         off_runtime(|| self.apply_blocking(old, new));
+        self.storage.note_change();
     }
 
     fn apply_blocking(&self, old: &Image, new: &Image) {
@@ -343,6 +344,7 @@ impl Partitions {
     /// Retries the partitions that could not be created.
     pub(super) fn make_missing(&self) {
         off_runtime(|| self.make_missing_blocking());
+        self.storage.note_change();
     }
 
     fn make_missing_blocking(&self) {

@@ -77,7 +77,7 @@ impl Partitions {
     }
 
     fn describe_filling(&self) -> Option<String> {
-        let forecast = self.forecast(|partition| !partition.gives_way()).filter(|_| !self.free_space().was_low())?;
+        let forecast = self.forecast_of_refusal().filter(|_| !self.free_space().was_low())?;
         (forecast.full_in < FILLING_WITHIN && forecast.observed >= OBSERVED_MIN).then(|| {
             let days = days(forecast.full_in.as_secs());
             format!(

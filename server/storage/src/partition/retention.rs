@@ -65,6 +65,7 @@ impl Partitions {
             partition.index_times_ahead();
         }
         self.save_manifests().await;
+        self.storage.note_change();
         self.retention_applied.notify_one();
         self.trim_dedup_tables();
         self.make_missing();

@@ -32,6 +32,7 @@ mod lagging;
 mod mirrored;
 mod queues;
 mod recreated;
+mod scans;
 mod searches;
 
 const DIR: &str = "/data/broker";

@@ -18,6 +18,7 @@
 //! Lock order: a replica's log or the list of replicas first, then the journal. `partition` enforces Kafka's rules for
 //! batches.
 
+mod activity;
 mod admission;
 mod commit;
 mod condition;
@@ -31,6 +32,7 @@ mod replica;
 mod role;
 mod storage;
 
+pub(crate) use activity::Activity;
 pub use commit::{CommitListener, VisibleData};
 pub use condition::AppendCondition;
 pub use consensus::{AbsentVoters, SessionConfig};

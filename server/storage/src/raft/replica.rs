@@ -248,11 +248,17 @@ impl Replica {
     pub(super) fn set_role(&self, role: Role) {
         if self.role() != role {
             self.role.store(Arc::new(role));
+            self.note_change();
             if let Some(listener) = self.listener.get() {
                 listener.on_role_change(role);
             }
             self.stir_group();
         }
+    }
+
+    /// Ends the results of earlier looks at all replicas.
+    pub(super) fn note_change(&self) {
+        self.shared.activity.note_change();
     }
 
     /// Makes the Raft member look at its state again.
@@ -480,6 +486,7 @@ impl Replica {
         if matches!(state, State::Open(_)) {
             *state = State::Failed(reason.into());
         }
+        self.note_change();
         self.shared.fail(reason);
         if let Some(listener) = self.listener.get() {
             listener.on_failure();
@@ -513,7 +520,10 @@ impl Replica {
     /// Quarantines a range that the scrub found corrupt. Returns true if the damage was not known before.
     pub(super) fn set_aside(&self, bad: &CorruptRange) -> bool {
         match &mut self.write().state {
-            State::Open(log) => log.set_aside(bad),
+            State::Open(log) => {
+                self.note_change();
+                log.set_aside(bad)
+            }
             _ => false,
         }
     }
@@ -534,7 +544,9 @@ impl Replica {
     pub(super) fn replace(&self, state: State) -> State {
         // Wait for a running sync, which still needs the files.
         let _syncing = self.syncing.lock();
-        std::mem::replace(&mut self.write().state, state)
+        let former = std::mem::replace(&mut self.write().state, state);
+        self.note_change();
+        former
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, LockedState> {

@@ -285,6 +285,7 @@ impl RaftGroups {
     /// Currently never fails. Stopping a group that is not running does nothing.
     pub async fn stop(&self, replica: &Arc<Replica>) -> Result<(), RaftGroupError> {
         let Some(group) = replica.group.swap(None) else { return Ok(()) };
+        replica.note_change();
         self.0.running.write().remove(&group.key);
         group.shut_down().await;
         replica.set_role(Role::Follower { leader: None, epoch: replica.role().epoch() });

@@ -54,6 +54,7 @@ impl RaftGroups {
             // The Raft group is already being restarted.
             return Err(RaftGroupError::NotRunning);
         }
+        replica.note_change();
         // Until the core has stopped, its writes may still change the voters.
         group.shut_down().await;
         let alone = self.end_and_begin(&group, replica, &is_gone).await;

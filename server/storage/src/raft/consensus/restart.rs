@@ -47,6 +47,7 @@ impl Replica {
         if group.ended.swap(true, Ordering::AcqRel) {
             return;
         }
+        self.note_change();
         group.stir();
         if self.has_failed() {
             tracing::error!(replica = self.id.0, %error, "the local Raft member has stopped; other members are not affected");
@@ -117,6 +118,7 @@ impl Replica {
         tracing::error!(log = %log.dir().display(), reason, "the log is unusable for its Raft group; the replica must be replaced");
         member.given_up = true;
         held.state = State::Failed(reason.into());
+        self.note_change();
         self.stir_group();
     }
 

@@ -16,6 +16,9 @@ pub(super) const CHANGE_WITHIN: Duration = Duration::from_secs(30);
 /// How long a leadership transfer waits for the target to catch up.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
+/// The leaders are polled every second, so a lag from this on is noted before a check would call the follower behind.
+const LAG_NOTED_MS: u64 = 1500;
+
 /// The leader's view of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerStatus {
@@ -255,6 +258,10 @@ impl RaftGroups {
             |node: &NodeId| *node == status.node || (responds(node) && caught_up.is_in_sync(*node, now_ms, within_ms));
         let in_sync: Vec<NodeId> = status.voters.iter().copied().filter(in_sync).collect();
         group.in_sync.note((status.role.epoch(), now_ms), in_sync.len());
+        let lags = |one: &FollowerStatus| !caught_up.is_in_sync(one.node, now_ms, LAG_NOTED_MS);
+        if in_sync.len() < status.voters.len() || status.followers.iter().any(lags) {
+            replica.note_change();
+        }
         Ok((status, in_sync))
     }
 }

@@ -37,9 +37,11 @@ use crate::{
         disk::{DiskLock, LateRemoval, MemoryDisk, SharedDisk, SharedFileSystem},
         jobs::Jobs,
         random::Random,
+        replay_pace::ReplayPace,
         thread,
     },
     raft::{
+        activity::ActivityCounters,
         consensus::{BatchCache, RecoveredMember, encode_membership, of_voters},
         error::{ReplicaError, StorageError},
         node_id::NodeId,
@@ -153,6 +155,8 @@ pub(in crate::raft) struct Shared {
     removals: Jobs,
     /// Notified when writers that wait for the disk may be able to go on.
     pub ready: Notify,
+    pub activity: ActivityCounters,
+    pub replay_pace: ReplayPace,
     failure: watch::Sender<Option<Arc<str>>>,
 }
 
@@ -206,6 +210,8 @@ impl Shared {
     }
 
     pub fn note_written(&self, bytes: u64) {
+        self.activity.note_appended(bytes);
+        self.replay_pace.note_write();
         self.scheduler.note_written(bytes);
         self.free_space.note_written(bytes);
     }
@@ -278,6 +284,8 @@ impl Storage {
             scans: jobs("disk-scan", SCANS_MAX),
             removals,
             ready: Notify::new(),
+            activity: ActivityCounters::default(),
+            replay_pace: ReplayPace::default(),
             failure: watch::Sender::new(None),
         });
         shared.end_with_journal();
