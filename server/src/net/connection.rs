@@ -80,7 +80,8 @@ impl Connection {
         shutdown: watch::Receiver<bool>,
     ) -> Self {
         let Channel { info, stream, reader, session, ended } = channel;
-        let (info, responses, writer) = (Arc::new(info), ResponseQueue::default(), Writer::default());
+        let (info, responses, writer) =
+            (Arc::new(info), ResponseQueue::default(), Writer::new(net.dispatcher.replay_pace().clone()));
         Self {
             net,
             budget,

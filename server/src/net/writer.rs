@@ -1,4 +1,4 @@
-//! Writes responses: buffers with vectored writes and file ranges with sendfile. Ready responses are batched.
+//! Writes responses: buffers with vectored writes and long file ranges with sendfile. Ready responses are batched.
 
 use std::{
     future::Future,
@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
+use tidemark_system::memory::{self, Pool};
 use tokio::time::timeout;
 
 use super::close::Close;
@@ -17,6 +18,7 @@ use crate::{
         cached,
         disk::SharedFile,
         network::{SendQueue, Stream},
+        replay_pace::ReplayPace,
     },
 };
 
@@ -24,9 +26,9 @@ use crate::{
 const WRITE_BYTES: usize = 128 * 1024;
 /// How often the send queue of a blocked write is checked within the write timeout.
 const CHECKS: u32 = 10;
-/// A file range up to this size is corked into one packet with the surrounding bytes. Longer ranges are sent in slices
-/// of almost a packet each, which corking would misalign (measured: 0.40 against 0.30 CPU s/GB).
-const HELD_BYTES: usize = 32 * 1024;
+/// A file range up to this size is read into memory and written with the surrounding bytes. That copy costs less than the
+/// five further system calls of sendfile.
+const COPIED_BYTES: usize = 32 * 1024;
 /// How much of a range is loaded at once if it is not in the page cache.
 const LOAD_BYTES: u64 = 1 << 20;
 /// The maximum number of buffers in one vectored write.
@@ -37,42 +39,39 @@ const PIECES_MAX: usize = 64;
 pub(super) struct Writer {
     pieces: Vec<Bytes>,
     bytes: usize,
-    /// Whether the socket is corked.
-    holding: bool,
+    pace: ReplayPace,
 }
 
 impl Writer {
-    /// Adds a part. The collected buffers are written when they reach a limit, and before a file range.
-    pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
-        match part {
-            Part::Bytes(bytes) if bytes.is_empty() => Ok(()),
-            Part::Bytes(bytes) => {
-                self.bytes += bytes.len();
-                self.pieces.push(bytes);
-                if self.bytes >= WRITE_BYTES || self.pieces.len() >= PIECES_MAX {
-                    return self.write(stream, false, write_timeout).await;
-                }
-                Ok(())
-            }
-            Part::File { file, position, len } => {
-                let held = len <= HELD_BYTES;
-                if held != self.holding {
-                    stream.hold(held).map_err(Close::Io)?;
-                    self.holding = held;
-                }
-                self.write(stream, !held, write_timeout).await?;
-                send(stream, &file, position, len, write_timeout).await
-            }
-        }
+    pub(super) fn new(pace: ReplayPace) -> Self {
+        Self { pieces: Vec::new(), bytes: 0, pace }
     }
 
-    /// Writes the collected buffers and uncorks the socket.
-    pub(super) async fn flush(&mut self, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
-        self.write(stream, false, write_timeout).await?;
-        if std::mem::take(&mut self.holding) {
-            stream.hold(false).map_err(Close::Io)?;
+    /// Adds a part. The collected buffers are written when they reach a limit, and before a file range.
+    pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
+        let held_max = WRITE_BYTES.min(memory::share(Pool::Connection));
+        let bytes = match part {
+            Part::Bytes(bytes) => bytes,
+            Part::File { file, position, len } => {
+                let is_short = len <= if stream.tls().is_some() { held_max } else { COPIED_BYTES.min(held_max) };
+                let Some(bytes) = is_short.then(|| cached::copy_of(&file, position, len)).flatten() else {
+                    self.write(stream, true, write_timeout).await?;
+                    return send(stream, (&file, &self.pace), position, len, write_timeout).await;
+                };
+                bytes
+            }
+        };
+        self.bytes += bytes.len();
+        self.pieces.extend(Some(bytes).filter(|bytes| !bytes.is_empty()));
+        if self.bytes >= held_max || self.pieces.len() >= PIECES_MAX {
+            return self.flush(stream, write_timeout).await;
         }
         Ok(())
+    }
+
+    /// Writes the collected buffers.
+    pub(super) async fn flush(&mut self, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
+        self.write(stream, false, write_timeout).await
     }
 
     /// `more`: a file range follows at once.
@@ -101,7 +100,7 @@ impl Writer {
 
 async fn send(
     stream: &mut Stream,
-    file: &SharedFile,
+    (file, pace): (&SharedFile, &ReplayPace),
     mut position: u64,
     len: usize,
     write_timeout: Duration,
@@ -111,7 +110,10 @@ async fn send(
     while position < end {
         let chunk = position..end.min(position + WRITE_BYTES as u64);
         if !cached::has_ends(file, &chunk) {
-            cached::load(file, position..end.min(position + LOAD_BYTES)).await.map_err(unreadable)?;
+            // The box keeps the future of every connection small.
+            Box::pin(pace.run(cached::load(file, position..end.min(position + LOAD_BYTES))))
+                .await
+                .map_err(unreadable)?;
         }
         let len = (chunk.end - position) as usize;
         match in_time(write_timeout, SendQueue::of(stream), stream.send_file(&**file, position, len)).await {

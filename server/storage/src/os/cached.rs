@@ -125,6 +125,12 @@ pub fn has_ends(file: &SharedFile, range: &Range<u64>) -> bool {
     has(range.start) && has(range.end - 1)
 }
 
+/// Returns a range if all of it is in memory and can be read.
+pub fn copy_of(file: &SharedFile, offset: u64, len: usize) -> Option<bytes::Bytes> {
+    let mut bytes = vec![0; len];
+    file.read_cached_at(&mut bytes, offset).is_ok_and(|read| read == len).then(|| bytes.into())
+}
+
 /// Loads a range into memory. The error comes with the position of the first byte that cannot be read.
 pub async fn load(file: &SharedFile, range: Range<u64>) -> Result<(), (u64, io::Error)> {
     let file = file.clone();

@@ -32,6 +32,7 @@ use crate::{
         descriptors,
         disk::{MemoryDisk, SharedDisk},
         jobs::Jobs,
+        replay_pace::ReplayPace,
     },
     tasks::{self, TaskKind},
 };
@@ -86,6 +87,7 @@ pub struct CacheConfig {
     pub margin_bytes: u64,
     /// Checks and writes the downloads.
     pub jobs: Jobs,
+    pub pace: ReplayPace,
 }
 
 #[derive(Debug)]
@@ -295,7 +297,7 @@ impl SliceCache {
         let (bytes, cache) = (self.store.get(&of.name, Some(range)).await?, self.clone());
         self.downloaded_bytes.fetch_add(size, Relaxed);
         let damaged = || StoreError::new(ErrorKind::Missing, format!("{}/{} is damaged", self.store.url(), of.name));
-        self.config.jobs.run(move || check(&cache, bytes)).await.ok_or_else(damaged)
+        self.config.pace.run(self.config.jobs.run(move || check(&cache, bytes))).await.ok_or_else(damaged)
     }
 
     /// Records the result of a look at an object from a position on.

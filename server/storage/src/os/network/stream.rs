@@ -20,7 +20,7 @@ use super::tls::TlsStream;
 use crate::os::{disk::File, platform::calls};
 
 /// The size of the copy buffer for streams that cannot use sendfile.
-const COPY_BYTES: usize = 64 * 1024;
+const COPY_BYTES: usize = 128 * 1024;
 /// The most that one sendfile call may move: larger slices cost more CPU per byte (measured: 0.25 against 0.5 s/GB).
 const SENDFILE_BYTES: usize = 64 * 1024;
 
