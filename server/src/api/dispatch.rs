@@ -560,10 +560,6 @@ impl Dispatcher {
         self.broker.controller.liveness()
     }
 
-    pub(crate) fn replay_pace(&self) -> &crate::os::replay_pace::ReplayPace {
-        self.broker.partitions.replay_pace()
-    }
-
     /// The dynamic value of a broker setting, if it has one.
     pub fn changed_setting<T: FromStr>(&self, key: &str) -> Option<T> {
         self.broker.controller.image().broker_config(self.broker.node_id, key)?.trim().parse().ok()

@@ -80,8 +80,7 @@ impl Connection {
         shutdown: watch::Receiver<bool>,
     ) -> Self {
         let Channel { info, stream, reader, session, ended } = channel;
-        let (info, responses, writer) =
-            (Arc::new(info), ResponseQueue::default(), Writer::new(net.dispatcher.replay_pace().clone()));
+        let (info, responses, writer) = (Arc::new(info), ResponseQueue::default(), Writer::default());
         Self {
             net,
             budget,

@@ -18,7 +18,6 @@ use crate::{
         cached,
         disk::SharedFile,
         network::{SendQueue, Stream},
-        replay_pace::ReplayPace,
     },
 };
 
@@ -39,14 +38,9 @@ const PIECES_MAX: usize = 64;
 pub(super) struct Writer {
     pieces: Vec<Bytes>,
     bytes: usize,
-    pace: ReplayPace,
 }
 
 impl Writer {
-    pub(super) fn new(pace: ReplayPace) -> Self {
-        Self { pieces: Vec::new(), bytes: 0, pace }
-    }
-
     /// Adds a part. The collected buffers are written when they reach a limit, and before a file range.
     pub(super) async fn add(&mut self, part: Part, stream: &mut Stream, write_timeout: Duration) -> Result<(), Close> {
         let held_max = WRITE_BYTES.min(memory::share(Pool::Connection));
@@ -56,7 +50,7 @@ impl Writer {
                 let is_short = len <= if stream.tls().is_some() { held_max } else { COPIED_BYTES.min(held_max) };
                 let Some(bytes) = is_short.then(|| cached::copy_of(&file, position, len)).flatten() else {
                     self.write(stream, true, write_timeout).await?;
-                    return send(stream, (&file, &self.pace), position, len, write_timeout).await;
+                    return send(stream, &file, position, len, write_timeout).await;
                 };
                 bytes
             }
@@ -100,7 +94,7 @@ impl Writer {
 
 async fn send(
     stream: &mut Stream,
-    (file, pace): (&SharedFile, &ReplayPace),
+    file: &SharedFile,
     mut position: u64,
     len: usize,
     write_timeout: Duration,
@@ -110,10 +104,7 @@ async fn send(
     while position < end {
         let chunk = position..end.min(position + WRITE_BYTES as u64);
         if !cached::has_ends(file, &chunk) {
-            // The box keeps the future of every connection small.
-            Box::pin(pace.run(cached::load(file, position..end.min(position + LOAD_BYTES))))
-                .await
-                .map_err(unreadable)?;
+            cached::load(file, position..end.min(position + LOAD_BYTES)).await.map_err(unreadable)?;
         }
         let len = (chunk.end - position) as usize;
         match in_time(write_timeout, SendQueue::of(stream), stream.send_file(&**file, position, len)).await {

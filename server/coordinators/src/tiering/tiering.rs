@@ -153,7 +153,6 @@ impl Tiering {
             reserve_bytes: storage.reserve_bytes(),
             margin_bytes: storage.free_space().sizes().margin_bytes(),
             jobs: Jobs::new("store-cache", 2),
-            pace: storage.replay_pace().clone(),
         };
         let cache = SliceCache::new(store.clone(), of_cache, RateLimit::new(config.download_rate));
         partitions.read_slices_from(cache.clone());

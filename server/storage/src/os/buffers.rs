@@ -22,7 +22,9 @@ impl Buffers {
     fn take(&self, len: usize) -> Option<BytesMut> {
         let mut kept = self.0.lock();
         let place = kept.iter().position(|(size, bytes)| (len..2 * len).contains(size) && bytes.is_unique())?;
-        kept.remove(place).1.try_into_mut().ok()
+        let buffer = kept.remove(place).1.try_into_mut().ok()?;
+        // The size is that of the last content, so the buffer may be much larger than the limit has counted.
+        (buffer.capacity() <= 2 * len + STEP_BYTES).then_some(buffer)
     }
 
     fn keep(&self, bytes: &Bytes, bytes_max: usize) {
@@ -86,6 +88,14 @@ mod tests {
         drop(slice);
         assert_eq!(buffers.take(LARGE_BYTES + 1), None);
         assert_eq!(buffers.take(LARGE_BYTES).map(|buffer| buffer.as_ptr()), Some(address));
+    }
+
+    #[test]
+    fn a_buffer_that_is_much_larger_than_its_content_is_freed() {
+        let buffers = Buffers(Mutex::default());
+        buffers.keep(&large(8 * LARGE_BYTES).slice(..LARGE_BYTES), 1 << 20);
+        assert_eq!(buffers.take(LARGE_BYTES), None);
+        assert_eq!(buffers.0.lock().len(), 0);
     }
 
     #[test]

@@ -22,8 +22,6 @@ pub mod network;
 pub mod planted;
 pub mod platform;
 pub mod random;
-#[doc(hidden)]
-pub mod replay_pace;
 #[cfg(feature = "test-hooks")]
 #[doc(hidden)]
 pub mod test_hooks;

@@ -11,7 +11,6 @@ use crate::{
     os::{
         cached::{self, when_cached},
         disk::SharedFile,
-        replay_pace::ReplayPace,
     },
     raft::ReplicaError,
     remote::Unavailable,
@@ -314,14 +313,6 @@ impl Partition {
         let pieces = pieces.map_err(|error| FetchError::Storage(error.to_string().into()))?;
         let records = FetchedRecords { slices: pieces, bytes: slices.bytes };
         Ok(FetchResult { aborted, records, ..empty })
-    }
-}
-
-impl super::Partitions {
-    /// Returns the schedule of the replays from the disk and from the store.
-    #[doc(hidden)]
-    pub fn replay_pace(&self) -> &ReplayPace {
-        self.storage.replay_pace()
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::storage::directory::Storage;
-use crate::os::replay_pace::ReplayPace;
 
 /// The totals since the broker's start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,12 +33,6 @@ impl Storage {
     pub(crate) fn activity(&self) -> Activity {
         let ActivityCounters { changes, appended_bytes } = &self.shared.activity;
         Activity { changes: changes.load(Ordering::Acquire), appended_bytes: appended_bytes.load(Ordering::Relaxed) }
-    }
-
-    /// Returns the schedule of the replays from the disk and from the store.
-    #[doc(hidden)]
-    pub fn replay_pace(&self) -> &ReplayPace {
-        &self.shared.replay_pace
     }
 
     /// Counts a change that no replica notices itself.

@@ -32,7 +32,6 @@ use crate::{
         descriptors,
         disk::{MemoryDisk, SharedDisk},
         jobs::Jobs,
-        replay_pace::ReplayPace,
     },
     tasks::{self, TaskKind},
 };
@@ -87,7 +86,6 @@ pub struct CacheConfig {
     pub margin_bytes: u64,
     /// Checks and writes the downloads.
     pub jobs: Jobs,
-    pub pace: ReplayPace,
 }
 
 #[derive(Debug)]
@@ -297,7 +295,7 @@ impl SliceCache {
         let (bytes, cache) = (self.store.get(&of.name, Some(range)).await?, self.clone());
         self.downloaded_bytes.fetch_add(size, Relaxed);
         let damaged = || StoreError::new(ErrorKind::Missing, format!("{}/{} is damaged", self.store.url(), of.name));
-        self.config.pace.run(self.config.jobs.run(move || check(&cache, bytes))).await.ok_or_else(damaged)
+        self.config.jobs.run(move || check(&cache, bytes)).await.ok_or_else(damaged)
     }
 
     /// Records the result of a look at an object from a position on.

@@ -37,7 +37,6 @@ use crate::{
         disk::{DiskLock, LateRemoval, MemoryDisk, SharedDisk, SharedFileSystem},
         jobs::Jobs,
         random::Random,
-        replay_pace::ReplayPace,
         thread,
     },
     raft::{
@@ -156,7 +155,6 @@ pub(in crate::raft) struct Shared {
     /// Notified when writers that wait for the disk may be able to go on.
     pub ready: Notify,
     pub activity: ActivityCounters,
-    pub replay_pace: ReplayPace,
     failure: watch::Sender<Option<Arc<str>>>,
 }
 
@@ -211,7 +209,6 @@ impl Shared {
 
     pub fn note_written(&self, bytes: u64) {
         self.activity.note_appended(bytes);
-        self.replay_pace.note_write();
         self.scheduler.note_written(bytes);
         self.free_space.note_written(bytes);
     }
@@ -285,7 +282,6 @@ impl Storage {
             removals,
             ready: Notify::new(),
             activity: ActivityCounters::default(),
-            replay_pace: ReplayPace::default(),
             failure: watch::Sender::new(None),
         });
         shared.end_with_journal();
