@@ -280,7 +280,7 @@ impl<R: RowMap> CompactedTable<R> {
     }
 
     fn apply(&self, rows: &mut R, changes: RowChanges) {
-        rows.apply(changes, &|key, old, new| self.observer.0.iter().for_each(|observer| observer(key, old, new)));
+        rows.apply(changes, |key, old, new| self.observer.0.iter().for_each(|observer| observer(key, old, new)));
     }
 }
 

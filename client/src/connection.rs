@@ -8,6 +8,7 @@
 pub(crate) mod direct;
 pub(crate) mod lookout;
 pub(crate) mod mismatch;
+pub(crate) mod own_versions;
 mod progress;
 pub(crate) mod raw;
 mod sasl;
@@ -44,7 +45,6 @@ use crate::{
     config::ClientConfig,
     error::{ClientError, Subject},
     kafka_error::KafkaError,
-    mirror_link,
     security::Login,
     stream::Stream,
     tasks,
@@ -355,9 +355,9 @@ impl Shared {
 
     /// Uses the first version of DescribeCluster, which every release serves. After a failure, the first own request asks again.
     async fn ask_own_versions(&self) -> Option<()> {
-        let body = self.transmit(0, &mirror_link::request_for_versions(0), self.request_timeout).ok()?.await.ok()?;
+        let body = self.transmit(0, &own_versions::request(0), self.request_timeout).ok()?.await.ok()?;
         let response = self.decoded::<DescribeClusterRequest>(0, body).ok()?;
-        self.own_versions.set(mirror_link::versions_in(&response)).ok()
+        self.own_versions.set(own_versions::listed_in(&response)).ok()
     }
 
     fn decoded<C: Call>(&self, version: i16, body: Bytes) -> Result<C::Response, ClientError> {

@@ -2,12 +2,10 @@
 
 use std::{future::Future, time::Duration};
 
-use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
-
 use crate::{
     Client, ClientError,
     cluster::Purpose,
-    connection::{Connection, OwnVersions, Reply},
+    connection::{Connection, OwnVersions, Reply, own_versions},
     wire::{
         Call,
         mirror::{self, MirrorAppendRequest},
@@ -15,11 +13,6 @@ use crate::{
 };
 
 pub use crate::wire::mirror::{MirrorAppendPartition, MirrorAppendedPartition};
-
-/// The first version of DescribeCluster that has an endpoint type.
-const ENDPOINT_TYPE_SINCE: i16 = 1;
-/// The endpoint type of brokers.
-const BROKERS: i8 = 1;
 
 /// A connection to one broker, for batches that keep the offsets of their source.
 #[derive(Debug, Clone)]
@@ -84,18 +77,9 @@ pub(crate) async fn version_served<C: Call>(connection: &Connection) -> Result<i
 }
 
 async fn ask_versions(connection: &Connection) -> Result<OwnVersions, ClientError> {
-    match connection.call(request_for_versions).await {
+    match connection.call(own_versions::request).await {
         // The broker is too old for DescribeCluster.
         Err(ClientError::UnsupportedVersion { .. }) => Ok(Vec::new()),
-        response => Ok(versions_in(&response?)),
+        response => Ok(own_versions::listed_in(&response?)),
     }
-}
-
-pub(crate) fn request_for_versions(version: i16) -> DescribeClusterRequest {
-    let request = DescribeClusterRequest::default().with_unknown_tagged_field(mirror::TAG, bytes::Bytes::new());
-    if version >= ENDPOINT_TYPE_SINCE { request.with_endpoint_type(BROKERS) } else { request }
-}
-
-pub(crate) fn versions_in(response: &DescribeClusterResponse) -> OwnVersions {
-    response.unknown_tagged_fields.get(&mirror::TAG).map(|bytes| mirror::decode(bytes)).unwrap_or_default()
 }

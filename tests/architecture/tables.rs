@@ -150,7 +150,7 @@ pub const LAYERS: &[(&str, &str, &[&str])] = &[
             "site_log",
             "port site",
             "backends",
-            "config overview",
+            "config early_stream overview",
             "message proxy tls token",
             "mux packed rows",
             "host",
@@ -472,7 +472,7 @@ pub const BANNED: &[(&str, &[&str])] = &[
 
 /// Our traits whose defaults are what most implementations want. All other defaults exist only for the programs that
 /// were written against a release, so our own implementations must have every method.
-pub const TRAITS_WITH_REAL_DEFAULTS: &[&str] = &["Call", "File", "SharedSort"];
+pub const TRAITS_WITH_REAL_DEFAULTS: &[&str] = &["Call", "File", "RaftTransport", "SharedSort"];
 
 /// The implementations under these paths serve only tests, and may leave methods out.
 pub const TEST_DOUBLES: &[&str] = &[

@@ -16,7 +16,7 @@ pub trait RowMap: Default + Send + Sync {
     fn keys_beyond(&self, other: &Self) -> Vec<String>;
 
     /// Makes the changes, and reports the key, the old value and the new value of each.
-    fn apply(&mut self, changes: RowChanges, report: &dyn Fn(&str, Option<&Bytes>, Option<&Bytes>));
+    fn apply(&mut self, changes: RowChanges, report: impl Fn(&str, Option<&Bytes>, Option<&Bytes>));
 
     /// Returns all rows, and frees their memory as it goes.
     fn into_rows(self) -> impl Iterator<Item = (String, Bytes)>;
@@ -32,7 +32,7 @@ impl RowMap for Rows {
         self.keys().filter(|key| !other.contains_key(*key)).cloned().collect()
     }
 
-    fn apply(&mut self, changes: RowChanges, report: &dyn Fn(&str, Option<&Bytes>, Option<&Bytes>)) {
+    fn apply(&mut self, changes: RowChanges, report: impl Fn(&str, Option<&Bytes>, Option<&Bytes>)) {
         for (key, value) in changes {
             report(&key, self.get(&key), value.as_ref());
             match value {
@@ -64,7 +64,7 @@ impl<R: RowMap> Unapplied<R> {
             };
         }
         self.has_any |= !changes.is_empty();
-        self.values.apply(changes, &|_, _, _| {});
+        self.values.apply(changes, |_, _, _| {});
     }
 
     /// Deletes the rows that have no new value.

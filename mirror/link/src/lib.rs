@@ -22,6 +22,7 @@ mod backends;
 mod config;
 pub mod copies;
 mod core_role;
+mod early_stream;
 mod edge_role;
 mod error;
 pub mod fuzz;
@@ -42,7 +43,6 @@ mod site_log;
 mod tasks;
 mod tls;
 mod token;
-mod unconfirmed;
 
 pub use config::{Exposed, KAFKA, LinkConfig, check_service};
 pub use edge_role::Visitor;

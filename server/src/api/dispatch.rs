@@ -346,7 +346,6 @@ pub(super) static APIS: &[Api] = &[
     api!(DescribeSequence, describe_sequence, DescribeSequenceRequest),
     api!(DescribeReadiness, describe_readiness, DescribeReadinessRequest),
     api!(DescribeBroker, describe_broker, DescribeBrokerRequest),
-    api!(SumUpPartitions, sum_up_partitions, SumUpPartitionsRequest),
     api!(DescribeCopyHistory, describe_copy_history, DescribeCopyHistoryRequest),
     api!(CompareStamps, compare_stamps, CompareStampsRequest),
     api!(SkipSequence, skip_sequence, SkipSequenceRequest),
@@ -396,6 +395,7 @@ pub(super) static APIS: &[Api] = &[
     api!(AlterTable, alter_table, AlterTableRequest, within | _ | WAIT_DEFAULT_MS),
     api!(DescribeTables, describe_tables, DescribeTablesRequest, within | _ | WAIT_DEFAULT_MS),
     api!(LoadTable, load_table, LoadTableRequest),
+    api!(SumUpPartitions, sum_up_partitions, SumUpPartitionsRequest),
 ];
 
 impl Api {

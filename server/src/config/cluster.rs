@@ -50,6 +50,7 @@ pub struct ClusterConfig {
     /// `tidemark.recovery.wait.ms`.
     pub recovery_wait: Option<Duration>,
     /// Whether `replica.selector.class` sends clients to followers.
+    #[doc(hidden)]
     pub followers_serve_reads: bool,
 }
 

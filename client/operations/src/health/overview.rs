@@ -31,7 +31,7 @@ impl Overview {
 
     async fn ask(admin: &Admin, forwarding: &Admin) -> Option<Self> {
         let (cluster, fenced) = (admin.describe_cluster().await.ok()?, admin.fenced_brokers().await.ok()?);
-        let mut brokers = Some(cluster.brokers).filter(|_| fenced.is_empty())?;
+        let mut brokers = fenced.is_empty().then_some(cluster.brokers)?;
         brokers.sort_by_key(|broker| broker.id);
         let asked = brokers.iter().map(|broker| async {
             let request = SumUpPartitionsRequest { broker_id: broker.id };

@@ -17,6 +17,7 @@ use super::{
     mirrors::{LINK_IS_DOWN, Mirrors},
 };
 use crate::{
+    early_stream::ask_ahead,
     error::{LinkError, Result, temporary, within},
     host::Wire,
     message::{BYTES_MAX, Grant, Health, Opened, Request, ServiceRequest, ask, encode, receive},
@@ -24,7 +25,6 @@ use crate::{
     overview::Uplink,
     packed::packed,
     site::{LOCAL_STEP_MAX, Readiness, STEP_MAX, Site},
-    unconfirmed::ask_ahead,
 };
 
 pub(crate) struct Edge {

@@ -31,6 +31,7 @@ thread_local! {
 #[derive(Debug, Default)]
 pub(crate) struct PackedRows(BTreeMap<String, Block>);
 
+#[expect(clippy::expect_used, reason = "the block never leaves the memory")]
 fn unpack(block: &Block) -> Bytes {
     RECENT.with_borrow_mut(|recent| {
         let known = recent.iter().position(|(packed, _)| Arc::ptr_eq(packed, block));
@@ -131,7 +132,7 @@ impl RowMap for PackedRows {
     }
 
     /// Each block is compressed once for all its changes. Only the last change of a key is reported.
-    fn apply(&mut self, changes: RowChanges, report: &dyn Fn(&str, Option<&Bytes>, Option<&Bytes>)) {
+    fn apply(&mut self, changes: RowChanges, report: impl Fn(&str, Option<&Bytes>, Option<&Bytes>)) {
         let mut changes = BTreeMap::from_iter(changes).into_iter().peekable();
         while let Some((key, _)) = changes.peek() {
             let first = self.block_of(key).map(|(first, _)| first.clone()).unwrap_or_default();
@@ -173,11 +174,11 @@ mod tests {
             let (mut packed, mut plain) = (PackedRows::default(), Rows::new());
             for changes in rounds {
                 let reported = RefCell::new(plain.clone());
-                packed.apply(changes.clone(), &|key, old, new| {
+                packed.apply(changes.clone(), |key, old, new| {
                     assert_eq!(old, plain.get(key));
-                    reported.borrow_mut().apply(vec![(key.to_owned(), new.cloned())], &|_, _, _| {});
+                    reported.borrow_mut().apply(vec![(key.to_owned(), new.cloned())], |_, _, _| {});
                 });
-                plain.apply(changes.clone(), &|_, _, _| {});
+                plain.apply(changes.clone(), |_, _, _| {});
                 prop_assert_eq!(&reported.into_inner(), &plain);
                 prop_assert!(changes.iter().all(|(key, _)| packed.get(key).as_ref() == plain.get(key)));
                 let expected = plain.iter().filter_map(|(key, row)| Some((key.strip_prefix(&prefix)?.to_owned(), row.clone())));

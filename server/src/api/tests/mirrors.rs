@@ -142,6 +142,7 @@ async fn mirror_apis_are_advertised_only_on_request() {
             &tidemark_messages::repair::VERSIONS,
             &tidemark_messages::access::VERSIONS,
             &tidemark_messages::table::VERSIONS,
+            &tidemark_messages::totals::VERSIONS,
             &tidemark_wire::continuation::VERSIONS,
             &tidemark_wire::progress::VERSIONS
         ]
